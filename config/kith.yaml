@@ -115,6 +115,10 @@ volumes:
   # The longest that a copy reads while its service is frozen, from 200 to 60000.
   # A copy that lags by a minute may take 15 times as long, up to 30 s.
   max_freeze_ms: 2000
+  # The most of each disk that restore points take on this host, from 0 to 50. auto: 10, and 0 on an SD card.
+  points_percent: auto
+  # The time between two restore points of a project that changes, from 1 to 3600.
+  points_interval_s: 60
 
 api:
   # Docker's API for the whole cluster: DOCKER_HOST=unix:///run/kith/docker.sock

@@ -34,7 +34,9 @@ AgentCopies::AgentCopies(Loop& loop, Node& node, const Config& config, const Ide
              std::chrono::hours(config.volumes.scrub_hours),
              config.volumes.ranges,
              std::chrono::milliseconds(config.volumes.max_freeze_ms),
-             config.data_dir},
+             config.data_dir,
+             config.volumes.points_percent,
+             std::chrono::seconds(config.volumes.points_interval_s)},
       link_(
           loop, own_copier_socket(config.api.socket), [this] { return setup(); },
           [this, tell = std::move(tell)](const CopierFacts& facts) {

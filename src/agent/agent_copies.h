@@ -76,6 +76,14 @@ class AgentCopies final : public ClusterCopies {
   void unstage(const std::string& id, std::function<void(Status)> done) override {
     data_.run({.kind = copier::DataJob::Kind::kUnstage, .name = id}, std::move(done));
   }
+  void points(const std::string& name, PointOrder order,
+              std::function<void(Result<PointAnswer>)> done) override {
+    link_.run_data_job(
+        {.kind = copier::DataJob::Kind::kPoints, .name = name, .points = std::move(order)},
+        [done = std::move(done)](const Result<copier::DataJobEnd>& end) {
+          end ? done(end->points) : done(fail(end.error()));
+        });
+  }
 
  private:
   [[nodiscard]] copier::CopierSetup setup() const;

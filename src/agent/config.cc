@@ -367,6 +367,17 @@ std::vector<Entry> schema() {
   all.push_back(
       numeric("volumes.scrub_hours", Config::Volumes{}.scrub_hours, 0, 24 * 366,
               [](Config& config, uint64_t value) { config.volumes.scrub_hours = value; }));
+  all.push_back(
+      {"volumes.points_percent", "auto", [](const YAML::Node& node, Config& config) -> Status {
+         if (node.IsScalar() && node.Scalar() == "auto") return {};
+         const auto value = number(node, 0, 50);
+         if (!value) return fail(value.error().message + ", or auto");
+         config.volumes.points_percent = static_cast<int>(*value);
+         return {};
+       }});
+  all.push_back(
+      numeric("volumes.points_interval_s", Config::Volumes{}.points_interval_s, 1, 3600,
+              [](Config& config, uint64_t value) { config.volumes.points_interval_s = value; }));
   all.push_back({"api.socket", "/run/kith/docker.sock", [](const YAML::Node& node, Config& config) {
                    return apply_path(node, config.api.socket, 107);
                  }});

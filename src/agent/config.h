@@ -64,6 +64,8 @@ struct Config {
     uint64_t scrub_hours = 168;  ///< 0: no scrubs
     bool ranges = true;
     uint64_t max_freeze_ms = 2000;
+    int points_percent = -1;  ///< negative: auto
+    uint64_t points_interval_s = 60;
   } volumes;
 
   struct Log {

@@ -105,6 +105,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith snapshot off", "kith snapshot off"},
       {"kith snapshot pause", "kith snapshot pause"},
       {"kith snapshot restore",
+       "kith snapshot restore blog --at 10m\n"
        "kith snapshot restore blog --path ./uploads/logo.png\nkith snapshot restore blog --undo\n"
        "kith snapshot restore blog\nkith snapshot restore --all --env-file restic.env"},
       {"kith snapshot resume", "kith snapshot resume"},

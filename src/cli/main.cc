@@ -771,6 +771,12 @@ class CommandLine {
         restore->add_flag("--all", choice.all, "Every project that this cluster lacks")
             ->excludes(project);
     project_option(restore, "")->excludes(all, id);
+    CLI::Option* at =
+        restore
+            ->add_option("--at", choice.at,
+                         "The newest restore point or snapshot up to then: 10m, 14:05 or a date")
+            ->check([](const std::string& time) { return time.empty() ? "name a time" : ""; })
+            ->excludes(all, id);
     CLI::Option* dry = restore->add_flag("--dry-run", choice.dry_run, "Only show the plan");
     CLI::Option* into =
         restore->add_option("--into", choice.into, "Write it to a new folder of this host instead")
@@ -794,7 +800,7 @@ class CommandLine {
         restore->add_flag("--skip-damaged", choice.skip_damaged,
                           "Restore the rest if files are damaged or attributes refused");
     restore->add_flag("--undo", choice.undo, "Put back what the last restore replaced")
-        ->excludes(all, id, into, keep, path, skip);
+        ->excludes(all, id, at, into, keep, path, skip);
     restore->add_flag("--ignore-missing-images", choice.ignore_missing_images,
                       "Restore the data even if an image cannot be had");
     restore->add_flag("--abandon", choice.abandon, "Give up an unfinished restore")

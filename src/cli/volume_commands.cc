@@ -127,6 +127,7 @@ std::string purpose_of(const AgentClient& agent, const Json& use) {
   const std::string name = project_subject(agent, text_of(member(use, "name"))).text();
   if (kind == "checkpoint") return "checkpoint of " + name;
   if (kind == "restore") return "restore staging" + (name.empty() ? "" : " for " + name);
+  if (kind == "points") return "restore points";
   return kind == "rounds" ? "logs of copy rounds" : "file lists and records";
 }
 

@@ -10,6 +10,7 @@
 #include "failover/storage.h"
 #include "state/copier_io.h"
 #include "state/data_jobs.h"
+#include "state/points.h"
 
 namespace kith {
 
@@ -73,6 +74,9 @@ class ClusterCopies {
                        std::function<void(Result<std::vector<KeptCopy>>)> done) = 0;
   /// Deletes what is staged under that ID, if anything. kConflict: it is in place already.
   virtual void unstage(const std::string& id, std::function<void(Status)> done) = 0;
+  /// `name`: the ID of the replacement, or of other work that a later order with it is to stop.
+  virtual void points(const std::string& name, PointOrder order,
+                      std::function<void(Result<PointAnswer>)> done) = 0;
 };
 
 }  // namespace kith

@@ -1,18 +1,17 @@
 #include "copier/control.h"
 
 #include "state/copies_json.h"
+#include "state/points_json.h"
 
 namespace kith {
 
 KITH_JSON(Error, code, message)
-KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present,
-          excluded, pieces)
 KITH_JSON_ENUM(StageOrder::Step, kRecall)
 KITH_JSON(StageOrder, step, project, note, undoes, lost, filled)
 KITH_JSON(Staging, trees, notes, refill, adds, note)
 KITH_JSON(Checkpoint, trees, taken, pause, left_out, gaps, detached)
 KITH_JSON_ENUM(Copying, kAll)
-KITH_JSON_ENUM(WorkSpace::Kind, kOther)
+KITH_JSON_ENUM(WorkSpace::Kind, kPoints)
 KITH_JSON(WorkSpace, kind, name, bytes, partial)
 
 }  // namespace kith
@@ -20,12 +19,13 @@ KITH_JSON(WorkSpace, kind, name, bytes, partial)
 namespace kith::copier {
 
 KITH_JSON(Expectation, exists, primary, unmounted, newer, lost)
-KITH_JSON_ENUM(DataJob::Kind, kUnstage)
+KITH_JSON_ENUM(DataJob::Kind, kPoints)
 KITH_JSON(DataJob, id, kind, name, trees, expected, except, stage, items, highest, refusal, copying,
-          keys, parts)
-KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept, work)
+          keys, parts, points)
+KITH_JSON(DataJobEnd, id, error, checkpoint, staged, kept, work, points)
 KITH_JSON(CopierSetup, version, engine_socket, docker_root, port, bytes_per_second, cluster,
-          identity, keys, scrub_bytes_per_second, scrub_interval, ranges, max_freeze, data_dir)
+          identity, keys, scrub_bytes_per_second, scrub_interval, ranges, max_freeze, data_dir,
+          points_percent, points_interval)
 KITH_JSON(ControlLine, setup, orders, jobs, files, checks, data, output, rounds)
 KITH_JSON(RoutineFacts, current, probed)
 

@@ -30,6 +30,8 @@ struct CopierSetup {
   bool ranges = true;
   Duration max_freeze = std::chrono::seconds(2);  ///< for a round
   std::string data_dir = {};
+  int points_percent = -1;  ///< of each disk; negative: the usual, and none of an SD card
+  Duration points_interval = std::chrono::minutes(1);
   bool operator==(const CopierSetup&) const = default;
 };
 

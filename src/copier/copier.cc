@@ -49,6 +49,7 @@ constexpr Duration kListenRetry = std::chrono::seconds(2);
 /// Longer than a failover's usual delay, so that a promotion needs no walk.
 constexpr Duration kTrackersStay = std::chrono::minutes(10);
 /// Each item of a unit may have a connection of its own.
+constexpr Duration kTendPointsEvery = std::chrono::seconds(10);
 constexpr size_t kMaxReceivers = kMaxInPlaceItems + 64;
 /// config/kith-last-round.service waits for it.
 constexpr const char* kSendingLock = "/run/kith/sending.lock";
@@ -223,6 +224,13 @@ class Copier {
         host_->log.shrink();
       }
     }).detach();
+    std::thread([this] {
+      for (std::set<std::string> images;; std::this_thread::sleep_for(kTendPointsEvery)) {
+        host_->points.tend(read_now().wall);
+        if (auto now = host_->points.images(); std::exchange(images, now) != now)
+          loop_.post([this] { report(true); });
+      }
+    }).detach();
     listen_to_watchdog(setup.data_dir);
     port_ = setup.port;
     listen();
@@ -384,10 +392,10 @@ class Copier {
     const LedgerState state = host_->ledger.state();
     std::vector<CopyLink> links = host_->links.all();
     report_.stop();
-    agent_.write(
-        encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
-                           std::exchange(done_, {}), file_reports_, std::exchange(checked_, {}),
-                           std::exchange(replaced_, {}), ignored, false, output}));
+    agent_.write(encode(CopierFacts{true, fault_, port_, state.copies, state.kept, links,
+                                    std::exchange(done_, {}), file_reports_,
+                                    std::exchange(checked_, {}), std::exchange(replaced_, {}),
+                                    ignored, false, output, host_->points.images()}));
     if (std::exchange(reported_serial_, serial) != serial && !trim_.active())
       trim_.start(kTrimAfter);
     reported_links_ = std::move(links);

@@ -108,6 +108,12 @@ bool Links::goes_on(const ReceiveOrder& begun) const {
           std::ranges::count(order->parts, begun.parts.front().items, &LinkPart::items) != 0);
 }
 
+std::optional<Endpoint> Links::address_of(const NodeId& peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto order = std::ranges::find(orders_.sends, peer, &SendOrder::to);
+  return order == orders_.sends.end() ? std::nullopt : std::optional(order->address);
+}
+
 bool Links::expects(const NodeId& from, const Items& items) const {
   const std::lock_guard lock(mutex_);
   return std::ranges::any_of(orders_.receives, [&](const ReceiveOrder& order) {

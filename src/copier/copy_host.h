@@ -14,6 +14,7 @@
 #include "copier/file_mounts.h"
 #include "copier/output/output_holds.h"
 #include "copier/places.h"
+#include "copier/points/points.h"
 #include "copier/receive/quiet_streams.h"
 #include "copier/receive/round_log.h"
 #include "copier/rehearsal.h"
@@ -52,6 +53,8 @@ class Links {
   void revoke_permits(const Items& items);
   /// The hosts that the item is sent to.
   [[nodiscard]] std::set<NodeId> targets(const StorageItem& item) const;
+  /// Of a host that anything is sent to.
+  [[nodiscard]] std::optional<Endpoint> address_of(const NodeId& peer) const;
   /// Whether that is one of the item's services. Without an order to send it, any service is.
   [[nodiscard]] bool is_user(const StorageItem& item, const std::string& service) const;
   /// The items that are sent at one instant with that one. None without an order.
@@ -138,6 +141,7 @@ struct CopyHost {
         places(copies_folder(setup.docker_root), ledger, engine, setup.data_dir),
         links(changed),
         trackers(places.folder(), most_watches, setup.ranges),
+        points(setup, ledger, places),
         bandwidth(setup.bytes_per_second),
         scrub_budget(setup.scrub_bytes_per_second),
         scrub_interval(setup.scrub_interval),
@@ -162,6 +166,7 @@ struct CopyHost {
   /// How often the watchdog has frozen containers. It does not say whose, so each is for all sets.
   std::atomic<uint32_t> freeze_alarms = 0;
   Trackers trackers;
+  Points points;
   Lookout lookout{ledger, links, trackers.notifier()};
   QuietStreams quiet_streams{links};
   Bandwidth bandwidth;

@@ -8,6 +8,7 @@
 
 #include "state/data_jobs.h"
 #include "state/lineage.h"
+#include "state/points.h"
 
 namespace kith::copier {
 
@@ -29,7 +30,8 @@ struct DataJob {
     kDrop,
     kStage,
     kReplace,
-    kUnstage
+    kUnstage,
+    kPoints
   };
   uint64_t id = 0;
   Kind kind = Kind::kCheckpoint;
@@ -48,6 +50,7 @@ struct DataJob {
   /// Of a unit's checkpoint: the items of each project, and of those that share its data. A part in
   /// trouble is left out whole, as a gap. An item that is in none is a part of its own.
   std::vector<std::vector<StorageItem>> parts = {};
+  PointOrder points = {};
 
   [[nodiscard]] Expectation expectation(const StorageItem& item) const {
     return expected.contains(item) ? expected.at(item) : Expectation{};
@@ -62,6 +65,7 @@ struct DataJobEnd {
   Staging staged = {};
   std::vector<KeptCopy> kept = {};
   std::vector<WorkSpace> work = {};
+  PointAnswer points = {};
 };
 
 }  // namespace kith::copier

@@ -19,6 +19,7 @@
 #include "copier/kept.h"
 #include "copier/kept_tree.h"
 #include "copier/left_volumes.h"
+#include "copier/points/point_jobs.h"
 #include "copier/privacy.h"
 #include "copier/receive/departures.h"
 #include "copier/receive/former_entries.h"
@@ -88,6 +89,8 @@ Status check_standby(CopyHost& host, const StorageItem& item, const CopyJob& job
 /// In one write, so that a set is never half promoted.
 Status make_primaries(CopyHost& host, const Copies& copies, const CopyRank& rank) {
   Rng rng(random_number());
+  for (const auto& [item, copy] : copies)
+    if (Status ended = host.points.cut_off(item); !ended) return ended;
   return host.ledger.change([&](LedgerState& state) {
     forget_overlapping(state.copies, copies);
     for (auto [item, copy] : copies) {
@@ -373,6 +376,7 @@ Status discard(CopyHost& host, const CopyJob& job) {
     if (Status left = leave_files_to_kept(host, item, host.places.standby(item, copy)); !left)
       return left;
   }
+  for (const StorageItem& item : job.items) host.points.discard(item);
   Status done = host.places.discard_all(job.items);
   for (const StorageItem& item : job.items) {
     if (host.ledger.find(item)) continue;
@@ -531,8 +535,12 @@ Status run_job(CopyHost& host, const CopyJob& job, Failed& failed) {
   const ItemLocks::Hold hold = host.locks.hold(job.items, nullptr);
   if (Status ready = each_part(job, failed, std::bind_front(prepare_job, std::ref(host))); !ready)
     return ready;
-  if (job.kind == CopyJob::Kind::kPromote || job.kind == CopyJob::Kind::kTake)
+  if (job.kind == CopyJob::Kind::kPromote || job.kind == CopyJob::Kind::kTake) {
+    Items promoted = job.items;
+    std::erase_if(promoted, [&](const StorageItem& item) { return failed.contains(item); });
+    host.points.seal(promoted, host.trackers);
     for (const StorageItem& item : job.items) complete_small_kept(host, item);
+  }
   if (job.kind == CopyJob::Kind::kResume || job.kind == CopyJob::Kind::kPromote)
     return promote(host, job, failed);
   return each_part(job, failed, std::bind_front(run_step, std::ref(host)));
@@ -595,6 +603,8 @@ Status run_data_job(CopyHost& host, const DataJob& job, DataJobEnd& end) {
       return store(replace_items(host, job), end.kept);
     case kUnstage:
       return unstage_replacement(host, job.name);
+    case kPoints:
+      return store(answer_point_order(host, job.name, job.points), end.points);
   }
   return {};
 }

@@ -63,15 +63,7 @@ class WantedFiles {
   /// Has the wanted files as unread names.
   [[nodiscard]] Manifest& manifest() { return wanted_; }
 
-  Hash128 content_of(const Fd& file) {
-    struct stat info {};
-    if (fstat(file.get(), &info) != 0) return {};
-    FileToSend read{file.get(),
-                    may_skip_holes(file.get(), info),
-                    {.entry = {.size = static_cast<uint64_t>(info.st_size)}}};
-    OpCallback unheard;
-    return send_file(read, hashes_, unheard).value_or(Hash128{});
-  }
+  Hash128 content_of(const Fd& file) { return copier::content_of(file.get(), hashes_); }
 
  private:
   /// The manifest's index of inodes finds the files with that content.

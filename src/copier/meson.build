@@ -8,6 +8,7 @@ tree_sources = files('long_paths.cc', 'sqlite_file.cc',
   'tree/event_history.cc', 'tree/second_readings.cc',
   'ranges/block_set.cc', 'ranges/extent_map.cc', 'ranges/trace_format.cc', 'ranges/tracepoints.cc', 'ranges/write_trace.cc',
   'ranges/range_support.cc', 'ranges/traced_file.cc', 'ranges/changed_ranges.cc',
+  'points/old_content.cc', 'points/point_store.cc', 'points/point_view.cc', 'points/sealing.cc',
   'tree/new_pages.cc', 'tree/arrivals.cc', 'tree/removals.cc')
 copier_sources = files('archive.cc', 'control.cc', 'copier.cc', 'copy_host.cc', 'engine.cc', 'folder_probe.cc', 'jobs.cc', 'ledger.cc',
   'messages.cc', 'places.cc', 'receive/receiver.cc', 'send/sender.cc', 'session.cc', 'receive/standby.cc',
@@ -26,6 +27,7 @@ copier_sources = files('archive.cc', 'control.cc', 'copier.cc', 'copy_host.cc', 
   'send/send_connection.cc', 'send/send_round.cc', 'send/send_state.cc', 'send/sent_items.cc',
   'send/backlog_meter.cc', 'send/lag_cause.cc', 'receive/round_log.cc', 'receive/shortage.cc',
   'checkpoint/busy_files.cc', 'checkpoint/checkpoint_source.cc', 'checkpoint/checkpoint_store.cc', 'checkpoint/checkpoint_tally.cc', 'checkpoint/checkpoint_view.cc', 'work_space.cc',
+  'points/point_jobs.cc', 'points/point_transfer.cc', 'points/points.cc', 'points/tree_fill.cc',
   'unattended.cc', 'privacy.cc', 'urgency.cc')
 
 output_object = custom_target('output_program', input: 'output/output_program.c', output: 'output_program.o',

@@ -5,7 +5,7 @@
 
 namespace kith::copier {
 
-KITH_JSON_ENUM(Message::Kind, kDone)
+KITH_JSON_ENUM(Message::Kind, kPoint)
 #define KITH_MESSAGE_FIELDS                                                                        \
   kind, text, items, bytes, round, exact, lasting, bases, last, manifests, digests, patched, kept, \
       parents, parts, set, keep, behind, apart, stream, no_room, arrivals, names, changed,         \

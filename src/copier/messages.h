@@ -30,6 +30,9 @@ struct Message {
     /// Unanswered: nothing had changed `quiet` after the answer to the last mark. It has a frame of
     /// its own, without JSON.
     kQuiet,
+    /// The only kind on a connection that reads a restore point, whose time is `round`:
+    /// points/point_transfer.h.
+    kPoint,
   };
   Kind kind = Kind::kRefusal;
   std::string text = {};

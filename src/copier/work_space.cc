@@ -72,7 +72,7 @@ std::vector<WorkSpace> measure_work_space(const CopyHost& host) {
     const std::string name = split_path(path).second;
     const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
     const auto keeps = [&](const KeptCopy& kept) { return path_within(kept.path, path); };
-    if (is("copy-") || std::ranges::any_of(state.kept, keeps)) continue;
+    if (is("copy-") || is(kPointsPrefix) || std::ranges::any_of(state.kept, keeps)) continue;
     if (is(kCheckpointPrefix)) {
       for (const std::string& entry : paths_in(path))
         if (entry != views_folder(path))
@@ -82,7 +82,9 @@ std::vector<WorkSpace> measure_work_space(const CopyHost& host) {
       meter.add(rounds ? kRounds : is(kRestoreFolder) ? kRestore : kOther, {}, path);
     }
   }
-  return meter.sums();
+  std::vector<WorkSpace> out = meter.sums();
+  if (const int64_t bytes = host.points.bytes(); bytes != 0) out.push_back({kPoints, {}, bytes});
+  return out;
 }
 
 }  // namespace kith::copier

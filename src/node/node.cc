@@ -231,6 +231,7 @@ void Node::copier(const CopierFacts& facts, Now now, NodeEffects& out) {
   copies_->handle(facts);
   storage_->data_replaced(facts.replaced);
   files_->handle(facts);
+  if (facts.up) images_->keep(facts.point_images, now);
   drain(out);
 }
 

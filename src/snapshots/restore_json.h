@@ -3,12 +3,17 @@
 // Heavy: for .cc files only.
 
 #include "snapshots/restore_record.h"
-#include "state/copies_json.h"
+#include "state/points_json.h"
 
 namespace kith {
 
 KITH_JSON_ENUM(RestoreRecord::Phase, kStarting)
-KITH_JSON(RestorePart, restic_id, from, host)
+KITH_JSON_FUNCTIONS(RestorePart,
+                    if (!nlohmann_json_t.points.empty())
+                        nlohmann_json_j["points"] = nlohmann_json_t.points,
+                    nlohmann_json_t.points = nlohmann_json_j.value("points",
+                                                                   std::vector<PointRef>{}),
+                    restic_id, from, host)
 
 struct StoredRestore : RestoreRecord {};
 KITH_JSON(StoredRestore, project, serial, phase, id, snapshot, parts, renames, running, mixed,

@@ -26,6 +26,10 @@ Subject RestoreRecord::subject() const {
   return Subject::of_project(member.empty() ? project : member, of_host && member.empty());
 }
 
+std::string RestoreRecord::source_text() const {
+  return from_points() ? "the restore point" : "snapshot " + snapshot;
+}
+
 std::string RestoreRecord::command() const {
   const std::string start = "kith snapshot restore " + subject().name;
   if (!undoes.empty()) return start + " --undo";

@@ -13,6 +13,7 @@
 #include "base/instant.h"
 #include "base/result.h"
 #include "state/action_record.h"
+#include "state/points.h"
 #include "state/subject.h"
 
 namespace kith {
@@ -22,11 +23,16 @@ constexpr const char* kRestoreAction = "restore/";
 /// Agents before 0.6.0 know neither that, nor a spared path inside a tree.
 constexpr char kNotSpared = '!';
 
+/// With its time in milliseconds, the ID of a restore point.
+constexpr std::string_view kPointIdPrefix = "point-";
+
 /// What one host had in a snapshot, and where it goes.
 struct RestorePart {
   std::string restic_id;
   std::string from;       ///< the name of the host that had it
   std::string host = {};  ///< the ID of the one that gets it; empty: none does
+  /// It comes from these, and `restic_id` means nothing. The first has the definitions.
+  std::vector<PointRef> points = {};
   bool operator==(const RestorePart&) const = default;
 };
 
@@ -75,6 +81,9 @@ struct RestoreRecord {
   [[nodiscard]] bool lapsed(WallTime now) const;
   /// Whether what it has staged or replaced still serves that new plan.
   [[nodiscard]] bool continues_as(const RestoreRecord& planned) const;
+  [[nodiscard]] bool from_points() const { return !parts.empty() && !parts.front().points.empty(); }
+  /// `snapshot 1a2b3c4d`, or `the restore point`
+  [[nodiscard]] std::string source_text() const;
   [[nodiscard]] std::string command() const;
   /// What the user has named.
   [[nodiscard]] Subject subject() const;

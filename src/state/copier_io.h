@@ -192,6 +192,7 @@ struct CopierFacts {
   /// Only links have stayed current since then, and probes have passed. Not sent by the copier.
   bool routine = false;
   OutputFacts output = {};
+  std::set<std::string> point_images = {};  ///< the keys of those that its restore points need
 };
 
 /// None unless this host has a whole standby or closed copy of the item.

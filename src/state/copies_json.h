@@ -168,7 +168,7 @@ KITH_JSON(OutputProgress::Starts, descriptor, size)
 KITH_JSON(OutputProgress, order, stage, obstacle, slot, queues, queue_numbers, starts, waited)
 KITH_JSON(OutputFacts, pid, slots, marks, orders)
 KITH_JSON(CopierFacts, up, fault, port, copies, kept, links, done, files, checked, replaced,
-          ignored, output)
+          ignored, output, point_images)
 
 template <class T>
 [[nodiscard]] std::string json_text(const T& value) {

@@ -111,7 +111,7 @@ struct Checkpoint {
 
 /// Disk that the copier uses for its work.
 struct WorkSpace {
-  enum class Kind : uint8_t { kCheckpoint, kRestore, kRounds, kOther };
+  enum class Kind : uint8_t { kCheckpoint, kRestore, kRounds, kOther, kPoints };
   Kind kind = Kind::kOther;
   std::string name = {};  ///< of the checkpoint, or of the item that is being restored
   int64_t bytes = 0;

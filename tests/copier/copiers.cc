@@ -174,13 +174,15 @@ void TestLink::wait_equal() const {
   REQUIRE(difference(describe(from_.path()), describe(to_.path())) == "");
 }
 
-TestDisk::TestDisk(std::string path, int megabytes) : path_(std::move(path)) {
+TestDisk::TestDisk(std::string path, int megabytes, const std::string& file_system)
+    : path_(std::move(path)) {
   std::filesystem::create_directories(path_);
   const std::string image = "'" + path_ + ".ext4' ";
-  const std::string command = megabytes == 0 ? "mount -t tmpfs none "
-                                             : "mkfs.ext4 -q -m0 -b4096 -I256 " + image +
-                                                   std::to_string(megabytes) +
-                                                   "M >/dev/null && mount -o loop " + image;
+  const std::string command =
+      megabytes == 0 ? "mount -t tmpfs none "
+                     : "truncate -s " + std::to_string(megabytes) + "M " + image + "&& mkfs." +
+                           file_system + (file_system == "ext4" ? " -m0 -b4096 -I256" : "") +
+                           " -q " + image + ">/dev/null && mount -o loop " + image;
   mounted_ = unshare(CLONE_NEWNS) == 0 &&
              mount("none", "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0 &&
              std::system((command + "'" + path_ + "'").c_str()) == 0;

@@ -95,8 +95,8 @@ class TestLink {
 /// exists.
 class TestDisk {
  public:
-  /// `megabytes` of ext4, or 0 for a tmpfs.
-  TestDisk(std::string path, int megabytes);
+  /// `megabytes` of that file system, or 0 for a tmpfs.
+  TestDisk(std::string path, int megabytes, const std::string& file_system = "ext4");
   ~TestDisk();
   /// Without root and loop devices it is not.
   [[nodiscard]] bool mounted() const { return mounted_; }

@@ -43,6 +43,7 @@ std::string xattrs_of(const std::string& path) {
   const ssize_t size = llistxattr(path.c_str(), names.data(), names.size());
   for (const char* name = names.data(); name < names.data() + size;
        name += std::string_view(name).size() + 1) {
+    if (std::string_view(name).starts_with("trusted.SGI_ACL_")) continue;  // XFS repeats the ACLs
     std::array<char, 4096> value{};
     const ssize_t length = lgetxattr(path.c_str(), name, value.data(), value.size());
     all.insert(name + ("=" + to_hex(as_bytes({value.data(), static_cast<size_t>(length)}))));

@@ -29,7 +29,7 @@ TOUCHED_BY = {
                       "src/agent/protected_host/ src/history/ src/node/copies/ src/node/output/ src/node/projects/ src/node/witness/ "
                       "src/api/projects/ "
                       "src/cli/projects/ docs/guides/failover.md docs/guides/without-kith.md tests/lab/random_runs/",
-    "snapshots": "src/snapshots/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
+    "snapshots": "src/snapshots/ src/copier/points/ src/api/restores/ src/api/snapshots/ src/cli/snapshots/",
     "operating": "src/alerts/ src/dashboard/ src/report/ src/setup/ src/api/alerts/ src/api/health/ src/api/native/ config/ packaging/ "
                  "docs/getting-started.md docs/guides/cluster.md",
     "upgrades": "src/state/ src/store/ tests/formats/",

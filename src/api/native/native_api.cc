@@ -109,6 +109,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       alerts_(loop, cluster),
       snapshots_(loop, cluster, images_, std::bind_front(&NativeApi::forward, this)),
       restores_(loop, cluster),
+      points_(loop, cluster),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {

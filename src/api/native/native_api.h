@@ -12,6 +12,7 @@
 #include "api/projects/alone_api.h"
 #include "api/projects/hosts_api.h"
 #include "api/projects/operations_api.h"
+#include "api/restores/points_api.h"
 #include "api/restores/restore_api.h"
 #include "api/route.h"
 #include "api/schedules/schedules_api.h"
@@ -142,6 +143,8 @@ class NativeApi {
   void test_receiver(const Call& call) {
     if (!forwarded(call)) alerts_.test(call.exchange, call.argument);
   }
+  void list_points(const Call& call) { points_.list(call.exchange); }
+  void describe_point(const Call& call) { points_.describe(call.exchange); }
   void list_restores(const Call& call) { restores_.list(call.exchange); }
   void restore_step(const Call& call) {
     if (!forwarded(call)) restores_.step(call.exchange, call.argument);
@@ -169,6 +172,7 @@ class NativeApi {
   AlertsApi alerts_;
   SnapshotsApi snapshots_;
   RestoreApi restores_;
+  PointsApi points_;
   HttpProxy peers_;      ///< to other nodes only
   Forecasts forecasts_;  ///< for the metrics
   Instant forecasts_until_ = Instant::min();

@@ -108,6 +108,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"PUT", "/kith/v1/alerts/{name}", kAdmin}, &NativeApi::put_receiver},
       {{"DELETE", "/kith/v1/alerts/{name}", kAdmin}, &NativeApi::remove_receiver},
       {{"POST", "/kith/v1/alerts/{name}/test", kAdmin}, &NativeApi::test_receiver},
+      {{"GET", "/kith/v1/points", kAdmin}, &NativeApi::list_points},
+      {{"POST", "/kith/v1/points/describe", kAdmin}, &NativeApi::describe_point},
       {{"GET", "/kith/v1/restores", kAdmin}, &NativeApi::list_restores},
       {{"POST", "/kith/v1/restores/{step}", kAdmin}, &NativeApi::restore_step},
       {{"GET", "/kith/v1/snapshots", kAdmin}, &NativeApi::snapshots},

@@ -8,7 +8,8 @@
 namespace kith {
 namespace {
 
-constexpr std::array<const char*, 4> kWorkSpaceKinds = {"checkpoint", "restore", "rounds", "other"};
+constexpr std::array<const char*, 5> kWorkSpaceKinds = {"checkpoint", "restore", "rounds", "other",
+                                                        "points"};
 constexpr Duration kWorkSpacePatience = std::chrono::seconds(15);
 
 Json work_space_json(const std::vector<WorkSpace>& uses) {

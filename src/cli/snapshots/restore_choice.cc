@@ -25,13 +25,6 @@ bool snapshot_lists(const Json& snapshot, const char* key, const std::string& pr
   return std::ranges::count(strings_in(field(snapshot, {key})), project) != 0;
 }
 
-/// `member` empty: of a stack.
-bool spoils_project(const Json& snapshot, const std::string& member) {
-  return field(snapshot, {"gaps"}) == true &&
-         (member.empty() || field(snapshot, {"lacks"}).empty() ||
-          snapshot_lists(snapshot, "lacks", member));
-}
-
 std::string snapshot_with_time(const Json& snapshot) {
   return "snapshot " + text_at(snapshot, "id") + " of " + text_at(snapshot, "time");
 }
@@ -233,6 +226,12 @@ Result<Json> SnapshotCatalog::locate(const RestoreRecord& record, const std::str
   return found;
 }
 
+bool spoils_project(const Json& snapshot, const std::string& member) {
+  return field(snapshot, {"gaps"}) == true &&
+         (member.empty() || field(snapshot, {"lacks"}).empty() ||
+          snapshot_lists(snapshot, "lacks", member));
+}
+
 Subject snapshot_subject(const Json& snapshot) {
   return Subject::of_project(text_at(snapshot, "project"), !field(snapshot, {"has"}).empty());
 }
@@ -242,8 +241,12 @@ RestoreRecord attempt_at(const Json& snapshot) {
   out.of_host = snapshot_subject(snapshot).is_host();
   out.snapshot = text_at(snapshot, "id");
   out.id = out.snapshot + "-" + std::to_string(std::random_device()());
-  for (const Json& part : field(snapshot, {"parts"}))
+  for (const Json& part : field(snapshot, {"parts"})) {
     out.parts.push_back({text_at(part, "restic_id"), text_at(part, "node")});
+    for (const Json& point : field(part, {"points"}))
+      out.parts.back().points.push_back(
+          {NodeId::from_hex(text_at(point, "host")).value_or(NodeId{}), count_at(point, "at")});
+  }
   return out;
 }
 

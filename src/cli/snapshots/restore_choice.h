@@ -51,6 +51,8 @@ class SnapshotCatalog {
 
 /// Of an element of GET /kith/v1/snapshots.
 [[nodiscard]] Subject snapshot_subject(const Json& snapshot);
+/// Whether it lacks something of the project. `member` empty: of a stack.
+[[nodiscard]] bool spoils_project(const Json& snapshot, const std::string& member);
 /// With a new ID.
 [[nodiscard]] RestoreRecord attempt_at(const Json& snapshot);
 /// For the steps that take a path as the user has typed it.

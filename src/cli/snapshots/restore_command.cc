@@ -12,8 +12,10 @@
 #include "cli/report.h"
 #include "cli/snapshots/restore_choice.h"
 #include "cli/snapshots/restore_into.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/terminal.h"
 #include "cluster/host_calls.h"
+#include "io/loop.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restore_plan.h"
 #include "state/host_paths.h"
@@ -48,7 +50,8 @@ class RestoreCommand {
       print(
           "This cluster takes no snapshots yet. Once the old one is gone for good, run `kith "
           "snapshot resume`.\n");
-    else if (whole && !choice_.snapshot.empty() && choice_.path.empty())
+    else if (whole && !choice_.snapshot.empty() && choice_.path.empty() &&
+             !restores_.front().restore.record.from_points())
       print("Any later snapshot still counts as the latest, until you run `kith snapshot create " +
             choice_.project + "`.\n");
     std::vector<std::string> names(failed_.begin(), failed_.end());
@@ -96,7 +99,7 @@ class RestoreCommand {
 
   /// The command was repeated, so it only follows.
   bool finds_running(const std::string& project) {
-    if (choice_.dry_run || !choice_.into.empty()) return false;
+    if (choice_.dry_run || !choice_.into.empty() || !choice_.at.empty()) return false;
     for (Operation& one : live_operations(agent_, choice_.all ? "" : project))
       if (const RestoreRecord& record = one.restore.record;
           one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
@@ -129,6 +132,9 @@ class RestoreCommand {
         return fail("--host " + pair + ": write OLD=NEW, such as nas=nuc");
       renames_[pair.substr(0, mark)] = pair.substr(mark + 1);
     }
+    const auto at =
+        choice_.at.empty() ? WallTime{} : parse_restore_time(choice_.at, read_now().wall);
+    if (!at) return fail(at.error());
     auto project = catalog_.name_project(choice_.all ? kClusterProject : choice_.project);
     if (!project) return fail("name a project, or add --all. " + project.error().message);
     if (Status known = catalog_.read_state(); !known) return known;
@@ -138,14 +144,22 @@ class RestoreCommand {
     // A restore on another host may have ended, with its last record still on the way.
     await_late_news([&] { return !catalog_.read_state() || !any_unfinished(*project); });
     if (choice_.undo) return plan_undo(*project);
+    // An unfinished restore names its restore point as a snapshot.
+    if (const std::string id = choice_.all ? "" : wanted_snapshot(*project);
+        !choice_.at.empty() || id.starts_with(kPointIdPrefix))
+      return plan_by_time(*project, choice_.at.empty()
+                                        ? WallTime{std::atoll(id.c_str() + kPointIdPrefix.size())}
+                                        : *at);
     if (Status open = open_repository(); !open) return open;
+    if (Status read = catalog_.read_snapshots(); !read) return read;
     if (!choice_.all) project = catalog_.name_by_snapshots(*project, choice_.snapshot);
     if (!project) return fail(project.error());
     const auto projects = choice_.all ? lacking_projects() : std::vector{*project};
     if (!projects) return fail(projects.error());
     std::map<std::string, Json> chosen;
     for (const std::string& name : *projects) {
-      const auto snapshot = choose_snapshot(name);
+      const auto snapshot =
+          catalog_.choose_good(name, wanted_snapshot(name), !choice_.path.empty());
       if (snapshot && !(choice_.into + choice_.path).empty()) return take_part(*snapshot);
       if (const Status read = snapshot ? read_items(*snapshot) : fail(snapshot.error()))
         chosen[name] = *snapshot;
@@ -158,6 +172,17 @@ class RestoreCommand {
         give_up(name, planned.error().message);
     drop_dependents();
     return {};
+  }
+
+  Status plan_by_time(std::string project, WallTime at) {
+    if (Status open = open_repository(); !open) return open;
+    const auto chosen =
+        choose_by_time(catalog_, project, at, !choice_.path.empty(), choice_.at.empty());
+    if (!chosen) return fail(chosen.error());
+    if (!(choice_.into + choice_.path).empty()) return take_part(*chosen);
+    Status done = read_items(*chosen);
+    if (done) done = check_kept();
+    return done ? plan(project, *chosen) : done;
   }
 
   [[nodiscard]] Status check_kept() const {
@@ -237,7 +262,7 @@ class RestoreCommand {
       if (set_up_snapshots(agent_, setup) != 0) return fail("nothing was restored");
       if (Status known = catalog_.read_state(); !known) return known;
     }
-    return catalog_.read_snapshots();
+    return {};
   }
 
   [[nodiscard]] RestoreRecord latest_record(const std::string& project) const {
@@ -257,15 +282,14 @@ class RestoreCommand {
     });
   }
 
-  [[nodiscard]] Result<Json> choose_snapshot(const std::string& project) const {
+  /// Empty: the latest good one.
+  [[nodiscard]] std::string wanted_snapshot(const std::string& project) const {
     const bool continues = choice_.snapshot.empty() && choice_.into.empty() &&
                            (latest_record(project).member.empty() ||
                             latest_record(project).member == client_.member) &&
                            unfinished(project) && latest_record(project).undoes.empty() &&
                            latest_record(project).path.empty() == choice_.path.empty();
-    return catalog_.choose_good(project,
-                                continues ? latest_record(project).snapshot : choice_.snapshot,
-                                !choice_.path.empty());
+    return continues ? latest_record(project).snapshot : choice_.snapshot;
   }
 
   [[nodiscard]] RestoreRecord new_attempt(const Json& snapshot) const {

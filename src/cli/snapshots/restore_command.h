@@ -13,6 +13,7 @@ namespace kith {
 struct SnapshotRestoreChoice {
   std::string project;   ///< empty: that of the working directory
   std::string snapshot;  ///< empty: that of an unfinished restore, or else the latest good one
+  std::string at;        ///< as typed; in place of `snapshot`
   bool all = false;      ///< every project that the cluster lacks
   std::string into;
   std::string path;                ///< as typed; empty: the whole project

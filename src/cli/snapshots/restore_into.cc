@@ -10,6 +10,7 @@
 #include "cli/terminal.h"
 #include "copier/room.h"
 #include "io/http.h"
+#include "state/parent_rest.h"
 
 namespace kith {
 namespace {
@@ -38,7 +39,7 @@ Result<Json> fill_folder(const RestoreClient& client, const RestoreRecord& recor
                          const std::string& folder, int64_t bytes, int64_t files) {
   copier::Room room;
   Status fits = room.add(folder, bytes, files);
-  if (fits) fits = room.check(record.path.empty() ? "snapshot " + record.snapshot : record.path);
+  if (fits) fits = room.check(record.path.empty() ? record.source_text() : record.path);
   if (!fits)
     return fail(fits.error().message + ", or name a folder on another disk" +
                 (record.path.empty() ? ". --path restores a single file or folder" : ""));
@@ -60,6 +61,12 @@ Status restore_into(const RestoreClient& client, const RestoreRecord& record,
   }
   if (const std::string losses = text_at(*done, "losses"); !losses.empty())
     return fail(losses + ". " + *path + " has the other files");
+  if (record.from_points()) {
+    print(*path + " has " +
+          (record.path.empty() ? "the data of " + record.subject().text() : on_disk(record.path)) +
+          " from " + source_with_time(record, taken) + ".\n");
+    return {};
+  }
   const std::string subject =
       "snapshot " + record.snapshot + " of " + record.subject().text() + ", from " + taken + ".";
   print(*path + " has " +

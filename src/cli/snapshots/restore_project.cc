@@ -4,12 +4,14 @@
 #include <thread>
 
 #include "base/json.h"
+#include "base/time_text.h"
 #include "cli/projects/host_commands.h"
 #include "cli/projects/move_stack.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "io/loop.h"
@@ -91,7 +93,9 @@ Result<Json> RestoreClient::step(const std::string& name, const std::string& hos
   const std::string route = "/kith/v1/restores/" + name + "?node=" + host + query;
   std::string said;
   Instant said_at = read_now().mono;
-  for (Duration waited{};; std::this_thread::sleep_for(kRestorePoll)) {
+  Duration pause = kRestorePoll / 32;
+  for (Duration waited{};; std::this_thread::sleep_for(pause)) {
+    pause = std::min(2 * pause, kRestorePoll);
     const auto body = agent.ask("POST", route, to_json(record),
                                 std::max(patience, AgentClient::kPatience), registry_auth);
     if (!body) return fail(body.error());
@@ -102,13 +106,19 @@ Result<Json> RestoreClient::step(const std::string& name, const std::string& hos
     const std::string why = text_at(answer, "wait");
     // A download has time limits of its own.
     const bool running = answer.contains("running");
-    if (!running) waited += kRestorePoll;
+    if (!running) waited += pause;
     if (waited > patience) return fail("at the timeout, " + why);
     if (quiet || why == said || read_now().mono - said_at < kRestoreReport) continue;
     print((running ? "" : "Waiting: ") + why + "\n");
     said = why;
     said_at = read_now().mono;
   }
+}
+
+std::string source_with_time(const RestoreRecord& record, const std::string& taken) {
+  return record.source_text() + " of " +
+         (record.from_points() ? local_time_text(parse_time(taken, {}).value_or(WallTime{}))
+                               : taken);
 }
 
 Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord latest,
@@ -123,7 +133,7 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
                          (!latest.stops.empty() && latest.member != wanted.member)))
     return fail("the restore of " + latest.subject().text() + " is unfinished. Run `" +
                 latest.command() + "` first, or add --abandon to that");
-  const std::string subject = wanted.undoes.empty() ? "snapshot " + wanted.snapshot + " of " + taken
+  const std::string subject = wanted.undoes.empty() ? source_with_time(wanted, taken)
                                                     : "what it had before the restore of " + taken;
   const auto read = client.step("read", client.reader, wanted);
   if (!read) return fail(read.error());
@@ -149,10 +159,10 @@ Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord lat
       answer ? restore_record_from_json(dump(field(*answer, {"record"}))) : fail(answer.error());
   if (!placed) return fail(placed.error());
   // It would restore all of the snapshot.
-  if (placed->path != wanted.path || placed->undoes != wanted.undoes ||
-      placed->skips != wanted.skips)
+  if (placed->path != wanted.path || placed->from_points() != wanted.from_points() ||
+      placed->undoes != wanted.undoes || placed->skips != wanted.skips)
     return fail(
-        "--path, --undo and --skip-damaged need a newer agent. Upgrade the hosts with `kith "
+        "--at, --path, --undo and --skip-damaged need a newer agent. Upgrade the hosts with `kith "
         "install`");
   const std::string promote = text_at(*answer, "promote");
   const auto places =
@@ -201,13 +211,13 @@ bool report_restore(const RestoreClient& client, const Operation& ended) {
     const std::string subject = record.path.empty() ? project : record.path;
     if (record.incomplete)
       fail_with(
-          subject + " is only partly restored to snapshot " + record.snapshot +
+          subject + " is only partly restored to " + record.source_text() +
           (record.skips || !record.undoes.empty()
                ? ". Each damaged file is as it was before, or missing, and a refused attribute is "
                  "left out"
                : ". It has all its data, but lacks the images that are named above"));
     else if (record.undoes.empty())
-      print(subject + " is restored to snapshot " + record.snapshot + ".\n");
+      print(subject + " is restored to " + record.source_text() + ".\n");
     else
       print(subject + " is as it was before its last restore.\n");
     return covered && !record.incomplete;

@@ -29,6 +29,8 @@ struct RestoreClient {
                                   const std::string& registry_auth = {}) const;
 };
 
+/// `snapshot 1a2b3c4d of 2026-11-24T01:22:19.000Z`
+[[nodiscard]] std::string source_with_time(const RestoreRecord& record, const std::string& taken);
 /// Prints what would change, and changes nothing. `latest`: the cluster's record of the project.
 /// `taken`: the snapshot's time.
 [[nodiscard]] Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord latest,

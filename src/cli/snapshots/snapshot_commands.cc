@@ -11,6 +11,7 @@
 #include "cli/report.h"
 #include "cli/snapshots/recovery_file.h"
 #include "cli/snapshots/restore_choice.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -237,6 +238,15 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
     return ask_snapshots(
         agent, "GET", "/kith/v1/snapshots?project=" + percent_encode(name) + (all ? "&all=1" : ""));
   };
+  // They need no repository, which may be slow or missing.
+  const bool has_points = format != Format::kJson && print_point_ranges(agent, project);
+  if (has_points &&
+      text_at(ask_json(agent, "/kith/v1/restores").value_or(Json()), "snapshots") == "off") {
+    print(
+        "\nRestore points are no backup. `kith snapshot setup` adds a repository for snapshots.\n");
+    return 0;
+  }
+  if (has_points) print("\n");
   auto list = ask(unit_or_project(agent, project));
   // The name of a protected host, which this cluster may no longer have.
   if (list && list->empty() && !project.empty() &&

@@ -97,7 +97,9 @@ Status hold_departed(const CopyHost& host, const StorageItem& item, int folder,
     struct stat info {};
     if (fstatat(above, name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0) return {};
     // A file with another name stays on this host, and that name's stamp must not move later.
-    const bool worth = S_ISREG(info.st_mode) && info.st_nlink == 1 && !is_passing(name, info);
+    const bool worth =
+        S_ISREG(info.st_mode) && !is_passing(name, info) &&
+        (info.st_nlink == 1 || (info.st_nlink == 2 && host.points.holds(item, info.st_ino)));
     if (!worth && !S_ISDIR(info.st_mode)) return {};
     // A journal may be applied before the first order, and a rest may lose files to a new item.
     if (!wanted)

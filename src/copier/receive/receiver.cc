@@ -7,6 +7,7 @@
 
 #include "base/listed.h"
 #include "base/shell_word.h"
+#include "copier/points/point_transfer.h"
 #include "copier/privacy.h"
 #include "copier/receive/departures.h"
 #include "copier/receive/earlier.h"
@@ -84,7 +85,9 @@ class Receiver {
       owed.push_back(tracker->manifest.note(kOwedNote));
     bases.trackers.clear();
     const Status finished = (full || in_doubt_ ? finish_journals : apply_journals)(host_, items_);
-    if (!full || drop_departed_beside(host_, items_) || !measured_ || had_arrivals) return why;
+    if (!full || drop_departed_beside(host_, items_) || host_.points.drop_beside(items_) ||
+        !measured_ || had_arrivals)
+      return why;
     const auto index = finished ? copy_in_the_way(host_, items_, bases, changed_) : std::nullopt;
     const ReceiveOrder order =
         host_.links.receive_order(set_, wire_.peer()).value_or(ReceiveOrder{});
@@ -214,11 +217,13 @@ class Receiver {
       if (bases_.apart[i]) continue;
       const uint64_t content = offer_.copies[i].content;
       if (std::ranges::count(mark.keep, items_[i]) != 0 ||
-          (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content))
-        if (Status kept =
-                keep_earlier(host_, items_[i], bases_.trackers[i]->manifest, offer_.copies[i].disk);
-            !kept)
-          return kept;
+          (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content)) {
+        Status kept = take_point(true);
+        if (kept)
+          kept =
+              keep_earlier(host_, items_[i], bases_.trackers[i]->manifest, offer_.copies[i].disk);
+        if (!kept) return kept;
+      }
       note_primarys_disk(bases_.trackers[i]->manifest, offer_.copies[i].disk);
     }
     return {};
@@ -228,6 +233,19 @@ class Receiver {
     return std::ranges::all_of(items_, [&](const StorageItem& item) {
       return host_.ledger.find(item).value_or(Copy{}).whole();
     });
+  }
+
+  /// Between rounds. `lasting`: whether it is due or not.
+  Status take_point(bool lasting = false) {
+    const auto is_rewound = [](const auto& rewind) { return rewind.has_value(); };
+    if (!offer_.exact || (!lasting && !host_.points.is_due(items_, point_taken_)) || !all_whole() ||
+        std::ranges::any_of(bases_.rewinds, is_rewound))
+      return {};
+    point_taken_ = read_now().mono;
+    // After a crash, logged rounds are applied again, and must not lead back before the point.
+    if (Status settled = settle_log(host_, items_.front()); !settled) return settled;
+    host_.points.take(items_, lasting);
+    return {};
   }
 
   /// Between rounds: that no other program has touched a whole copy. `walks`: also without an
@@ -293,7 +311,10 @@ class Receiver {
       if (*wait != Scrubs::kIdle) still_.reset();
       if (const Now at = host_.quiet_streams.current(stream_); at.wall > current_)
         current_ = at.wall, note_age_if_due(at.mono);
-      if (wire_.readable(std::clamp(check_at_ - read_now().mono, Duration{}, *wait))) break;
+      const bool goes_on =
+          wire_.readable(std::clamp(check_at_ - read_now().mono, Duration{}, *wait));
+      if (Status taken = take_point(); !taken) return taken;
+      if (goes_on) break;
     }
     return {};
   }
@@ -503,6 +524,7 @@ class Receiver {
   Instant still_until_;
   Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();
+  Instant point_taken_ = Instant::min();
   bool in_doubt_ = false;         ///< what has arrived
   bool measured_ = false;         ///< as in Message::names, until the first commit
   std::vector<int64_t> changed_;  ///< as in Message, before the round's first op
@@ -516,6 +538,7 @@ void receive_copies(CopyHost& host, Session& session, Fd socket,
   if (!wire.accept(std::move(socket), [&](const NodeId& peer) { return host.links.expects(peer); }))
     return;
   auto offer = wire.receive();
+  if (offer && offer->kind == kPoint) return serve_points(host, wire, std::move(*offer));
   if (!offer || offer->kind != kOffer) return;
   if (offer->set.empty()) offer->set = offer->items;
   const auto ordered = [&](const StorageItem& item) {

@@ -65,6 +65,8 @@ Status Round::open() {
     part.root = std::move(*root);
     part.base = copy.round;
     part.journaled = copy.whole() || rewind || copy.at_own_path;
+    if (!copy.whole() || rewind)
+      if (Status ended = host_.points.cut_off(items_[i]); !ended) return ended;
     if (copy.at_own_path) part.own_changes.emplace(manifest, part.root);
     part.room = usable_bytes(part.root.fd.get());
     const std::string stage = host_.places.stage(items_[i], copy);
@@ -174,10 +176,12 @@ Status Round::check_room(const Message& mark) {
   std::ranges::sort(journaled, std::greater(), [&](size_t i) {
     return std::pair(mark.bytes[i], mark.changed.empty() ? 0 : mark.changed[i]);
   });
+  const auto is_short = [&](int fd) {
+    return left_on(fd) < 0 && (!host_.points.make_room(fd, -left_on(fd)) || left_on(fd) < 0);
+  };
   for (const size_t i : journaled)
-    if (const int fd = (*roots)[i].fd.get(); left_on(fd) < 0)
-      return no_room(i, needed[device_of(fd)]);
-  if (left_on(journal_disk) >= 0) return {};
+    if (const int fd = (*roots)[i].fd.get(); is_short(fd)) return no_room(i, needed[device_of(fd)]);
+  if (!is_short(journal_disk)) return {};
   return fail(ErrorCode::kTooLarge,
               "the disk for Docker's data is full there, and the next round needs " +
                   size_text(mark.patched) + ". Free some space");

@@ -52,7 +52,7 @@ Result<std::vector<Root>> open_changed(const CopyHost& host, const Message& comm
 
 /// Holds their locks meanwhile.
 Status change_copies(CopyHost& host, const Message& commit, const Applier::Refused& refused,
-                     const std::vector<bool>& has_ops,
+                     const std::vector<bool>& has_ops, const Points::ReadOps& read,
                      const std::function<Status(Applier&)>& change) {
   const Items& items = commit.items;
   auto roots = open_changed(host, commit, has_ops);
@@ -68,6 +68,8 @@ Status change_copies(CopyHost& host, const Message& commit, const Applier::Refus
     if (copy.at_own_path || fds.back() < 0) continue;
     if (Status alone = lock_standby(fds.back()); !alone) return alone;
   }
+  const auto saved = host.points.save(items, fds, stages, read);
+  if (!saved) return fail(saved.error());
   Applier applier(std::move(fds), std::move(stages));
   applier.refused = refused;
   applier.is_shared = [&](uint8_t item, const std::string& path) {
@@ -84,7 +86,8 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
   for (const KeptCopy& kept : commit.kept)
     if (Status landed = land_kept(host, kept); !landed) return landed;
   if (Status kept = keep_later_writes(host, journal, commit); !kept) return kept;
-  return change_copies(host, commit, refused, {}, [&](Applier& applier) {
+  const auto read = [&](OpSink& sink) { return journal.read(sink); };
+  return change_copies(host, commit, refused, {}, read, [&](Applier& applier) {
     Status applied = journal.apply(applier);
     if (applied) applied = place_single_files(host, commit);
     return applied ? record_round(host, commit) : applied;
@@ -92,13 +95,14 @@ Status apply_commit(CopyHost& host, const Journal& journal, const Message& commi
 }
 
 Status apply_record(CopyHost& host, RoundLog::Record& record, const Applier::Refused& refused) {
-  return change_copies(host, record.commit, refused, record.has_ops,
-                       [&](Applier& applier) -> Status {
-                         if (Status applied = record.read(applier); !applied) return applied;
-                         const auto closed = applier.close_file();
-                         record.applied = closed.has_value();
-                         return closed ? Status{} : fail(closed.error());
-                       });
+  return change_copies(
+      host, record.commit, refused, record.has_ops, [&](OpSink& sink) { return record.read(sink); },
+      [&](Applier& applier) -> Status {
+        if (Status applied = record.read(applier); !applied) return applied;
+        const auto closed = applier.close_file();
+        record.applied = closed.has_value();
+        return closed ? Status{} : fail(closed.error());
+      });
 }
 
 /// The next scan finds an attribute that was left out.

@@ -32,17 +32,6 @@ using SwapPhase = Replacement::Phase;
 /// The oldest finished ones are forgotten.
 constexpr size_t kMaxReplacements = 64;
 
-ItemLocks::Hold hold_replacement(CopyHost& host, const std::string& id) {
-  return host.locks.hold({{StorageItem::Kind::kPath, host.places.folder() + "/restore-" + id}},
-                         nullptr);
-}
-
-std::optional<Replacement> find_replacement(const CopyHost& host, const std::string& id) {
-  for (const Replacement& one : host.ledger.state().replacements)
-    if (one.id == id) return one;
-  return std::nullopt;
-}
-
 void put_replacement(LedgerState& state, const Replacement& one) {
   const auto at = std::ranges::find(state.replacements, one.id, &Replacement::id);
   (at == state.replacements.end() ? state.replacements.emplace_back() : *at) = one;
@@ -643,6 +632,17 @@ Result<Staging> tend_stages(CopyHost& host, const DataJob& job) {
 
 }  // namespace
 
+ItemLocks::Hold hold_replacement(CopyHost& host, const std::string& id) {
+  return host.locks.hold({{StorageItem::Kind::kPath, host.places.folder() + "/restore-" + id}},
+                         nullptr);
+}
+
+std::optional<Replacement> find_replacement(const CopyHost& host, const std::string& id) {
+  for (const Replacement& one : host.ledger.state().replacements)
+    if (one.id == id) return one;
+  return std::nullopt;
+}
+
 Result<Staging> stage_replacement(CopyHost& host, const DataJob& job) {
   if (job.stage.step == StageOrder::Step::kCreate) return create_stages(host, job);
   if (job.stage.step != StageOrder::Step::kRecall) return tend_stages(host, job);
@@ -676,6 +676,7 @@ Result<std::vector<KeptCopy>> replace_items(CopyHost& host, const DataJob& job) 
 }
 
 Status unstage_replacement(CopyHost& host, const std::string& id) {
+  host.points.session_for(id)->stop();
   const ItemLocks::Hold hold = hold_replacement(host, id);
   return remove_staged(host, id);
 }

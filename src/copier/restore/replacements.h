@@ -7,6 +7,11 @@
 
 namespace kith::copier {
 
+/// The right to change its stages.
+[[nodiscard]] ItemLocks::Hold hold_replacement(CopyHost& host, const std::string& id);
+[[nodiscard]] std::optional<Replacement> find_replacement(const CopyHost& host,
+                                                          const std::string& id);
+
 [[nodiscard]] Result<Staging> stage_replacement(CopyHost& host, const DataJob& job);
 [[nodiscard]] Result<std::vector<KeptCopy>> replace_items(CopyHost& host, const DataJob& job);
 [[nodiscard]] Status unstage_replacement(CopyHost& host, const std::string& id);

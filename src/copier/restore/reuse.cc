@@ -294,6 +294,10 @@ bool may_reuse(const Swap& swap, int64_t bytes) {
          file_system_of(part.get()) == FileSystem::kTested;
 }
 
+Status create_placeholders(const RestoreNotes& notes, const Swap& swap) {
+  return Placeholders(notes, swap).create();
+}
+
 Status place_holders(const RestoreNotes& notes, const Replacement& one,
                      const std::vector<DataTree>& trees) {
   std::set<std::pair<uint64_t, uint64_t>> equal;
@@ -335,7 +339,7 @@ Status place_holders(const RestoreNotes& notes, const Replacement& one,
   if (done) done = room.check("the files that differ");
   for (ReuseChoice& choice : choices) {
     if (done) done = choice.list.commit();
-    if (done) done = Placeholders(notes, choice.swap).create();
+    if (done) done = create_placeholders(notes, choice.swap);
   }
   return done;
 }

@@ -40,6 +40,8 @@ struct RestoreNotes {
 /// makes the placeholders. `trees`: in the order of the swaps.
 [[nodiscard]] Status place_holders(const RestoreNotes& notes, const Replacement& one,
                                    const std::vector<DataTree>& trees);
+/// Instead, for the paths that are listed in `notes.placeholders`.
+[[nodiscard]] Status create_placeholders(const RestoreNotes& notes, const Swap& swap);
 /// Removes the lost files from the stages, and the placeholders whose files have changed or have
 /// other attributes. True: restic has to fill the stages again, and there is room for that.
 [[nodiscard]] Result<bool> review_stages(const RestoreNotes& notes, const Replacement& one,

@@ -65,16 +65,21 @@ void Database::remove(const std::string& path) {
   for (const char* ending : {"", "-wal", "-journal"}) unlink((path + ending).c_str());
 }
 
-Database::Database(std::string path, const char* schema)
-    : path_(std::move(path)), in_memory_(!takes_writes(path_)) {
+Database::Database(std::string path, const char* schema, Holds holds)
+    : path_(std::move(path)), in_memory_(holds == Holds::kCache && !takes_writes(path_)) {
   const bool opened = open_alone(in_memory_ ? ":memory:" : path_, kReadWrite, db_);
   if (opened && in_memory_ && !path_.empty()) {
     sqlite3* stored = nullptr;
     if (open_alone(path_, SQLITE_OPEN_READONLY, stored)) (void)copy_pages(stored, db_);
     sqlite3_close(stored);
   }
-  if (!opened || !run_sql(db_, kSettings) || !run_sql(db_, "BEGIN") || !run_sql(db_, schema))
+  if (!opened || !run_sql(db_, kSettings) ||
+      (holds == Holds::kOriginals && !run_sql(db_, "PRAGMA synchronous = FULL")) ||
+      !run_sql(db_, "BEGIN") || !run_sql(db_, schema)) {
     fault_ = sqlite3_errmsg(db_);
+    corrupt_ = holds == Holds::kOriginals &&
+               (sqlite3_errcode(db_) == SQLITE_CORRUPT || sqlite3_errcode(db_) == SQLITE_NOTADB);
+  }
   commit();
 }
 

@@ -14,8 +14,7 @@ struct sqlite3_stmt;
 
 namespace kith::copier {
 
-/// An SQLite file that holds only what can be computed again. It has one user, and is always in a
-/// transaction. A power cut may undo the last commits.
+/// An SQLite file. It has one user, and is always in a transaction.
 ///
 /// The first failure sticks: later queries do nothing, and `fault` says why.
 class Database {
@@ -24,9 +23,14 @@ class Database {
   static void spill_to(const std::string& folder);
   static void remove(const std::string& path);
 
-  /// An empty path makes a temporary one. While the disk takes no writes, it works on a copy in
-  /// memory, so that the last writes can still be sent.
-  Database(std::string path, const char* schema);
+  enum class Holds : uint8_t {
+    /// What can be computed again. A power cut may undo the last commits. While the disk takes no
+    /// writes, it works on a copy in memory, so that the last writes can still be sent.
+    kCache,
+    kOriginals,  ///< each commit is durable
+  };
+  /// An empty path makes a temporary one.
+  Database(std::string path, const char* schema, Holds holds = Holds::kCache);
   ~Database();
   Database(const Database&) = delete;
   Database& operator=(const Database&) = delete;

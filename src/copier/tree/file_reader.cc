@@ -221,6 +221,15 @@ bool Holes::cover(uint64_t offset, size_t length) {
   return offset + length <= data_begin_;
 }
 
+Hash128 content_of(int file, Manifest& scratch) {
+  struct stat info {};
+  if (fstat(file, &info) != 0) return {};
+  FileToSend read{
+      file, may_skip_holes(file, info), {.entry = {.size = static_cast<uint64_t>(info.st_size)}}};
+  OpCallback unheard;
+  return send_file(read, scratch, unheard).value_or(Hash128{});
+}
+
 size_t frozen_readers() {
   return std::clamp<size_t>(std::thread::hardware_concurrency(), 1, kMostReaders);
 }

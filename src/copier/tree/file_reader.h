@@ -41,6 +41,10 @@ struct FileToSend {
 /// hashes. Returns the file's Entry::content.
 [[nodiscard]] Result<Hash128> send_file(FileToSend& file, Manifest& manifest, OpSink& sink);
 
+/// Entry::content of a whole file, by the seed of a manifest that it may write to. Zero: the file
+/// cannot be read.
+[[nodiscard]] Hash128 content_of(int file, Manifest& scratch);
+
 /// How many threads compare a large file that is frozen.
 [[nodiscard]] size_t frozen_readers();
 

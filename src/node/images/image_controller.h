@@ -31,6 +31,10 @@ class ImageController final : public Controller {
   explicit ImageController(Context& ctx);
 
   void handle(const ImageEvent& event, Now now);
+  /// See ImageStock::keep.
+  void keep(const std::set<std::string>& keys, Now now) {
+    if (stock_.keep(keys)) list_by(now.mono + kSettle);
+  }
 
   void document_changed(const std::string& key, const ServiceDoc* before, Now now) override;
   void host_event(HostEvent& event, Now now) override;

@@ -25,7 +25,7 @@ void ImageStock::listed(std::vector<FetchedImage> images, const ImagesByService&
     Entry& entry = entries_[image.tag] = std::move(before[image.tag]);
     entry.image = std::move(image);
     entry.irreplaceable = false;
-    bool needed = false;
+    bool needed = kept_.contains(key_of_fetched_tag(entry.image.tag));
     for (const auto& [name, pins] : services) {
       const bool for_rollback = pins.previous && is_pinned_by(entry.image, *pins.previous);
       if (for_rollback && pins.previous->built) entry.irreplaceable = true;

@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "engine/images.h"
@@ -30,6 +31,8 @@ class ImageStock {
 
   /// An update has dropped this pin from its service.
   void replaced(const ImagePin& pin);
+  /// Restore points need the images with these keys. True if that is news.
+  bool keep(const std::set<std::string>& keys) { return std::exchange(kept_, keys) != keys; }
   void listed(std::vector<FetchedImage> images, const ImagesByService& services, Instant now);
   /// The engine did not remove that tag. It is left alone for a while.
   void refused(const std::string& tag, Instant now);
@@ -54,7 +57,8 @@ class ImageStock {
   };
 
   std::map<std::string, Entry> entries_;  ///< by tag
-  std::set<std::string> replaced_;        ///< keys, since the last list
+  std::set<std::string> kept_;
+  std::set<std::string> replaced_;  ///< keys, since the last list
 };
 
 }  // namespace kith

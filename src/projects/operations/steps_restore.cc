@@ -96,8 +96,8 @@ void note_kept(const Json& answer, Operation& operation) {
   const RestoreRecord& record = operation.restore.record;
   if (note.empty()) return;
   if (partial)
-    note += "A copy named replaced-files has only what differed from snapshot " + record.snapshot +
-            ".\n";
+    note +=
+        "A copy named replaced-files has only what differed from " + record.source_text() + ".\n";
   if (record.path.empty() && record.member.empty())
     note += "Each replaced project file is kept as FILE.kith-kept-ID.\n";
   operation.add_note(note + "`kith snapshot restore " + record.subject().name +

@@ -6,6 +6,7 @@
 #include "base/listed.h"
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
+#include "snapshots/restic/point_source.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "snapshots/restore_paths.h"
 
@@ -206,6 +207,7 @@ std::vector<DataTree> RestoreDownload::wanted(size_t part) const {
 /// restic reads the present files, which it cannot write to, and tells which have the snapshot's
 /// content.
 void RestoreDownload::compare() {
+  if (snapshot_.record.from_points()) return fill();
   ResticJob job{.script = {}, .mounts = {{staging_.notes, kCopierNotes, true}}};
   // A damaged folder ends a listing. The download names it.
   const auto add = [&](const std::string& command, size_t part, const char* file) {
@@ -265,7 +267,26 @@ std::string RestoreDownload::fill_lines(size_t part) {
                           : lines + restore_line(part, {}, kRestoreTarget, skips + together);
 }
 
+/// The copier compares the files too.
+void RestoreDownload::fill_from_points() {
+  PointOrder order{PointOrder::Step::kFill};
+  for (size_t i = 0; i < snapshot_.record.parts.size(); ++i) {
+    const std::vector<DataTree> trees = wanted(i);
+    if (trees.empty()) continue;
+    std::ranges::copy(trees, std::back_inserter(order.trees));
+    std::ranges::copy(snapshot_.record.parts[i].points, std::back_inserter(order.points));
+  }
+  progress_ = "Copying what differs from the restore point";
+  snapshot_.cluster.storage()->copies().points(snapshot_.record.id, std::move(order),
+                                               guard_([this](const Result<PointAnswer>& done) {
+                                                 if (!done) return end(fail(done.error()));
+                                                 lost_ = done->lost;
+                                                 review();
+                                               }));
+}
+
 void RestoreDownload::fill() {
+  if (snapshot_.record.from_points()) return fill_from_points();
   report_ = RestoreReport(snapshot_.repository);
   progress_ = "Downloading";
   ResticJob job;
@@ -288,11 +309,11 @@ void RestoreDownload::review() {
   const RestoreRecord& record = snapshot_.record;
   // An undo needs only some of the snapshot's files, and fails later if it lacks one.
   const bool undoes = !record.undoes.empty();
-  losses_ = undoes && report_.refused().empty() ? "" : losses_text();
+  losses_ = undoes && report_.refused().empty() ? "" : losses_text() + lost_files_text(lost_);
   if (!losses_.empty() && !record.skips && !undoes)
-    return give_up(losses_ +
-                   ". Add --skip-damaged to restore the rest, or choose another snapshot");
-  StageOrder order{.step = StageOrder::Step::kReview, .filled = true};
+    return give_up(losses_ + ". Add --skip-damaged to restore the rest, or choose another " +
+                   (record.from_points() ? "time" : "snapshot"));
+  StageOrder order{.step = StageOrder::Step::kReview, .lost = lost_, .filled = true};
   for (const auto& [loss, why] : report_.damaged()) {
     if (!is_exact_name(loss.location))
       return give_up(losses_text() +

@@ -39,6 +39,7 @@ class RestoreDownload : public RestoreWork {
   void begin_data();
   void compare();
   void fill();
+  void fill_from_points();
   void review();
 
   void ask_copier(StageOrder order, void (RestoreDownload::*then)());
@@ -59,6 +60,7 @@ class RestoreDownload : public RestoreWork {
   Staging staging_;
   bool apart_ = false;  ///< each tree has a run of its own
   std::string losses_;
+  std::vector<std::string> lost_;  ///< of restore points
   std::unique_ptr<ImageSupply> supply_;
   ImageArchive archive_;
   HttpCall call_;

@@ -50,13 +50,12 @@ Result<RestoreSource> source_from(std::string_view output, size_t parts) {
 }
 
 Result<UndoNote> open_note(const Cluster& cluster, const std::string& sealed) {
-  const auto note = open_backup(sealed, cluster.backup_keys());
+  auto note = open_fields(cluster, sealed);
   if (!note)
     return fail(
         "the last restore cannot be undone, because its note is damaged or the cluster's "
         "key has changed since. `kith volume prune --dry-run` lists the data that it has replaced");
-  std::map<std::string, std::string> fields;
-  for (const Backup::Entry& entry : note->entries) fields[entry.key] = entry.body;
+  std::map<std::string, std::string>& fields = *note;
   const auto record = restore_record_from_json(fields["record"]);
   if (!record) return fail(record.error());
   return UndoNote{*record, fields["source"], fields["before"], fields["obstacle"]};
@@ -97,6 +96,14 @@ SourceReading::SourceReading(Loop& loop, Cluster& cluster, const Repository& rep
                 }));
     return;
   }
+  if (record_.from_points()) {
+    questions_.emplace(
+        loop, cluster, points_of(record_), std::vector<DataTree>{},
+        [this](const Result<std::vector<PointAnswer>>& answers) {
+          end(answers ? source_text_of(cluster_, record_, *answers) : fail(answers.error()));
+        });
+    return;
+  }
   run_ =
       ResticRun(loop, cluster, repository, {.script = source_script(record_), .impatient = true},
                 [this](const Result<std::string>& output) {
@@ -111,7 +118,10 @@ SourceReading::SourceReading(Loop& loop, Cluster& cluster, const Repository& rep
 }
 
 std::string SourceReading::key_of(const RestoreRecord& record) {
-  return source_script(record) + record.undoes;
+  std::string key = source_script(record) + record.undoes;
+  for (const PointRef& point : points_of(record))
+    key += point.host.hex() + std::to_string(point.at);
+  return key;
 }
 
 void SourceReading::end(Result<std::string> text) {
@@ -137,18 +147,30 @@ std::string SourceReading::undo_note(const RestoreRecord& record) const {
     else if (!record.member.empty() && !protects(cluster_, record))
       note.obstacle = record.member + " was not among the host's projects before it";
   }
-  BackupSnapshot fields;
-  for (const auto& [key, body] : {std::pair{"record", to_json(record)},
-                                  {"source", note.source},
-                                  {"before", note.before},
-                                  {"obstacle", note.obstacle}})
-    fields.documents.push_back(
-        std::make_shared<const Document>(Document{key, {}, {}, false, body}));
-  BackupWriter writer(std::move(fields), cluster_.backup_keys().front());
+  return seal_fields(cluster_, {{"record", to_json(record)},
+                                {"source", note.source},
+                                {"before", note.before},
+                                {"obstacle", note.obstacle}});
+}
+
+std::string seal_fields(const Cluster& cluster, const std::map<std::string, std::string>& fields) {
+  BackupSnapshot all;
+  for (const auto& [key, body] : fields)
+    all.documents.push_back(std::make_shared<const Document>(Document{key, {}, {}, false, body}));
+  BackupWriter writer(std::move(all), cluster.backup_keys().front());
   while (!writer.measure()) continue;
   std::string sealed;
   for (std::string piece; !(piece = writer.next()).empty();) sealed += piece;
   return sealed;
+}
+
+Result<std::map<std::string, std::string>> open_fields(const Cluster& cluster,
+                                                       const std::string& sealed) {
+  const auto all = open_backup(sealed, cluster.backup_keys());
+  if (!all) return fail(all.error());
+  std::map<std::string, std::string> fields;
+  for (const Backup::Entry& entry : all->entries) fields[entry.key] = entry.body;
+  return fields;
 }
 
 void recall_restore(Cluster& cluster, const std::string& project,

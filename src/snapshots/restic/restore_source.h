@@ -3,10 +3,12 @@
 // All of a snapshot but its data and images, or the same of what a restore has replaced. It holds
 // secrets, so each agent reads it by itself, and no client sees it.
 
+#include <map>
 #include <memory>
 #include <string>
 
 #include "cluster/host_calls.h"
+#include "snapshots/restic/point_source.h"
 #include "snapshots/restic/restic.h"
 #include "snapshots/restore_plan.h"
 
@@ -37,8 +39,15 @@ class SourceReading {
   std::string text_;  ///< the definitions and each part's contents, with a NUL after each
   Result<Source> source_ = fail(ErrorCode::kUnavailable, "Reading the snapshot");
   ResticRun run_;
+  std::optional<PointQuestions> questions_;
   CallbackGuard guard_;
 };
+
+/// As a backup under the cluster's key.
+[[nodiscard]] std::string seal_fields(const Cluster& cluster,
+                                      const std::map<std::string, std::string>& fields);
+[[nodiscard]] Result<std::map<std::string, std::string>> open_fields(const Cluster& cluster,
+                                                                     const std::string& sealed);
 
 /// The record of the last restore that has replaced data of the project on this host, if it can be
 /// undone.

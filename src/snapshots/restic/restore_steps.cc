@@ -146,6 +146,7 @@ class RestoreSteps::Impl {
       return fail(ErrorCode::kTooLarge,
                   "this host has " + std::to_string(kMaxOpenRestores) +
                       " snapshots open. Finish their restores, and wait 5 minutes");
+    if (record.from_points()) return OpenSnapshot{loop_, cluster_, {}, record, std::move(source)};
     const auto setting = snapshot_setting(cluster_);
     if (!setting) return fail(setting.error());
     return OpenSnapshot{loop_, cluster_, setting->repository, record, std::move(source)};
@@ -249,6 +250,8 @@ class RestoreSteps::Impl {
     if (!source) return fail(source.error());
     return follow("locate " + record.id, {call.reply, record, *source},
                   [](OpenSnapshot snapshot) -> Job {
+                    if (snapshot.record.from_points())
+                      return std::make_shared<PointPathSearch>(std::move(snapshot));
                     return std::make_shared<PathSearch>(std::move(snapshot));
                   });
   }
@@ -314,6 +317,8 @@ class RestoreSteps::Impl {
     if (!call.options.folder.starts_with('/'))
       return fail(ErrorCode::kInvalid, "folder: name an absolute path");
     return follow(call.record.id, call, [&](OpenSnapshot snapshot) -> Job {
+      if (call.record.from_points())
+        return std::make_shared<PointExport>(std::move(snapshot), call.options.folder);
       return std::make_shared<RestoreExport>(std::move(snapshot), call.options.folder);
     });
   }
