@@ -77,8 +77,8 @@ def a_deleted_folder_and_overwritten_rows_come_back_while_the_other_projects_run
     assert "2025-10-26T02:30:00+0200 or 2025-10-26T02:30:00+0100" in twice, twice
 
     for host in (home.primary, home.standby):
-        home.run(host, f"kith snapshot restore shop --at {then} --into /root/before")
-        found = home.run(host, "cat /root/before/folders$PWD/shop/data/uploads/a; ls /root/before/volumes/shop_rows")
+        home.run(host, f"kith snapshot restore shop --at {then} --into before")
+        found = home.run(host, "cat before/folders$PWD/shop/data/uploads/a; ls before/volumes/shop_rows")
         assert found.split() == ["photo", "table"], found
     before = starts(home.primary)
     home.run(home.primary, f"cd shop; kith snapshot restore shop --yes --at {then} --path ./data/uploads")
@@ -104,8 +104,8 @@ def they_undo_a_mistake_after_a_failover_and_after_the_way_home(lab):
     home.primary, home.standby = second, first
     home.wait_page(8001, "shop ok")
     home.inside("shop", "head -c 1000000 /dev/urandom >/rows/table")
-    home.run(second, f"kith snapshot restore shop --at {then} --path shop_rows/table --into /root/table")
-    assert home.run(second, "md5sum /root/table/table").split()[0] in good
+    home.run(second, f"kith snapshot restore shop --at {then} --path shop_rows/table --into old")
+    assert home.run(second, "md5sum old/table").split()[0] in good
     home.boot(first)
     home.wait_protected(second)
     home.restore(f"--at {then}")
@@ -184,4 +184,4 @@ def each_point_of_a_busy_database_has_the_rows_of_its_time(lab):
             assert newest.sent + offset <= at / 1000 <= missing.ended + offset + 5, (store, at, newest, missing, offset)
             rig.teller(store).ask(f"put {first_key()}")
             if store == "postgres":
-                rig.run(rig.primary, "docker exec postgres-db-1 pg_dumpall -U postgres >/dev/null")
+                rig.run(rig.primary, "docker exec postgres-db-1 psql -U postgres -c 'vacuum full'")
