@@ -326,6 +326,7 @@ Status Agent::start() {
   if (!server) return fail(server.error());
   api_ = std::move(*server);
   calls_ = std::make_unique<OperationCalls>(loop_, *this, config_.api.socket,
+                                            config_.engine.docker_socket,
                                             [this](uint64_t call, Result<std::string> answer) {
                                               node_->answered(call, std::move(answer), wake());
                                               soon();

@@ -4,13 +4,17 @@
 #include <thread>
 #include <utility>
 
+#include "agent/update_work.h"
 #include "cli/projects/local_work.h"
+#include "cluster/cluster_copies.h"
+#include "cluster/cluster_storage.h"
 #include "cluster/host_calls.h"
 #include "probes/cluster_view.h"
 #include "probes/port_probe.h"
 #include "probes/site_probe.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/steps.h"
+#include "state/points_json.h"
 
 namespace kith {
 namespace {
@@ -29,10 +33,12 @@ std::string move_route(const op::RequestMove& move) {
 
 }  // namespace
 
-OperationCalls::OperationCalls(Loop& loop, Cluster& cluster, std::string socket, Answered answered)
+OperationCalls::OperationCalls(Loop& loop, Cluster& cluster, std::string socket,
+                               std::string docker_socket, Answered answered)
     : loop_(loop),
       cluster_(cluster),
       socket_(std::move(socket)),
+      docker_socket_(std::move(docker_socket)),
       answered_(std::move(answered)),
       poll_(loop, [this] { collect(); }) {}
 
@@ -49,18 +55,21 @@ void OperationCalls::run(const OperationCall& call) {
     return request(call.id, step->host,
                    json_request("POST", "/kith/v1/restores/" + step->step, to_json(step->record)),
                    std::max(step->patience, kCallPatience));
+  if (const auto* point = std::get_if<op::RequestPoint>(&action))
+    return request_point(call.id, *point);
   const auto* probe = std::get_if<op::ProbePort>(&action);
   if (probe == nullptr) return work(call);
   const DrillPort& port = probe->port;
   const Endpoint to = drill_endpoint(port, probe->host, cluster_view(cluster_));
-  const auto done = [this, id = call.id](PortAnswer got) {
-    answer(id, std::to_string(static_cast<int>(got)));
+  const auto done = [this, id = call.id](PortAnswer got, uint16_t status = 0) {
+    answer(id, std::to_string(static_cast<int>(got)) + (status == 0 ? "" : std::to_string(status)));
   };
   if (port.site.empty())
     running_[call.id].probe = std::make_shared<PortProbe>(loop_, to, port.before, done);
   else
     running_[call.id].probe = std::make_shared<SiteProbe>(
-        loop_, to, port.site, [port, done](uint16_t status) { done(site_answer(port, status)); });
+        loop_, to, port.site,
+        [port, done](uint16_t status) { done(site_answer(port, status), status); });
 }
 
 void OperationCalls::request(uint64_t call, const NodeId& host, HttpRequest asked,
@@ -72,14 +81,34 @@ void OperationCalls::request(uint64_t call, const NodeId& host, HttpRequest aske
       [this, call](const Result<HttpResponse>& got) { answer(call, body_or_error(got)); });
 }
 
+void OperationCalls::request_point(uint64_t call, const op::RequestPoint& point) {
+  std::string why = "it lacks the last writes";
+  for (const CopyLink& link : cluster_.storage()->copies().copier().links) {
+    if (!link.sends || std::ranges::count(link.items, point.item) == 0) continue;
+    if (link.current_at >= point.written)
+      return request(call, link.peer,
+                     json_request("POST", "/kith/v1/points/take",
+                                  json_text(PointOrder{.items = {point.item}})),
+                     kCallPatience);
+    if (!link.error.empty()) why = link.error;
+  }
+  std::promise<Result<std::string>> outcome;
+  running_[call].work = outcome.get_future();
+  outcome.set_value(fail(ErrorCode::kUnavailable, why));
+  poll_.start_repeating(kWorkPoll);
+}
+
 // It blocks for as long as Docker takes, and talks to this agent as a command would.
 void OperationCalls::work(const OperationCall& call) {
   const auto outcome = std::make_shared<std::promise<Result<std::string>>>();
   running_[call.id].work = outcome->get_future();
   poll_.start_repeating(kWorkPoll);
   try {
-    std::thread([outcome, what = call.what, socket = socket_] {
-      outcome->set_value(do_local_work(AgentClient(socket), std::get<op::LocalWork>(what->action)));
+    std::thread([outcome, what = call.what, socket = socket_, docker = docker_socket_] {
+      const auto* update = std::get_if<op::UpdateWork>(&what->action);
+      outcome->set_value(update != nullptr ? do_update_work(socket, docker, *update)
+                                           : do_local_work(AgentClient(socket),
+                                                           std::get<op::LocalWork>(what->action)));
     }).detach();
   } catch (const std::system_error& error) {
     outcome->set_value(fail(ErrorCode::kUnavailable, error.what()));

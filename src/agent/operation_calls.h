@@ -12,6 +12,9 @@
 #include "node/node_io.h"
 
 namespace kith {
+namespace op {
+struct RequestPoint;
+}
 
 /// Performs the actions of operations that are no edits: requests to hosts, probes of ports, and
 /// work on this host's Docker.
@@ -21,7 +24,8 @@ class OperationCalls {
   using Answered = std::function<void(uint64_t call, Result<std::string> answer)>;
 
   /// `socket`: that of this agent's API.
-  OperationCalls(Loop& loop, Cluster& cluster, std::string socket, Answered answered);
+  OperationCalls(Loop& loop, Cluster& cluster, std::string socket, std::string docker_socket,
+                 Answered answered);
   ~OperationCalls();
 
   void run(const OperationCall& call);
@@ -34,6 +38,7 @@ class OperationCalls {
   };
 
   void request(uint64_t call, const NodeId& host, HttpRequest asked, Duration timeout);
+  void request_point(uint64_t call, const op::RequestPoint& point);
   void work(const OperationCall& call);
   void collect();
   void answer(uint64_t call, Result<std::string> outcome);
@@ -41,6 +46,7 @@ class OperationCalls {
   Loop& loop_;
   Cluster& cluster_;
   std::string socket_;
+  std::string docker_socket_;
   Answered answered_;
   std::map<uint64_t, Running> running_;
   Timer poll_;

@@ -72,8 +72,6 @@ int copy_files(const AgentClient& agent, const StackChoice& stack, const std::st
 /// Sends an image of this host's engine to the named nodes, or to all that are here.
 int push_image(const AgentClient& agent, const std::string& image,
                const std::vector<std::string>& names);
-/// Of the named projects, services and protected hosts, or of all. It changes nothing.
-int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format);
 /// Waits until the slot runs there alone.
 int move_slot(const AgentClient& agent, const std::string& slot, const std::string& node,
               bool no_copy, const std::vector<std::string>& binds, bool yes);

@@ -30,6 +30,7 @@
 #include "cli/stack_commands.h"
 #include "cli/terminal.h"
 #include "cli/ui_commands.h"
+#include "cli/update_command.h"
 #include "cli/volume_commands.h"
 
 namespace kith {
@@ -50,6 +51,7 @@ struct Options {
   ImportChoice import;
   SnapshotSetup snapshots;
   SnapshotRestoreChoice snapshot_restore;
+  UpdateChoice update;
   UiOptions ui;
   ReceiverOptions receiver;
   bool check = false;
@@ -714,10 +716,25 @@ class CommandLine {
                          [&o] { return push_image(o.agent(), o.slot, o.names); });
     push->add_option("IMAGE", o.slot, "An image on this host")->required();
     push->add_option("NODE", o.names, "Names or IDs (default: all reachable hosts)");
-    CLI::App* update = add_table(app_, "update", "List the images whose tag has a newer version",
-                                 [&o] { return check_updates(o.agent(), o.names, o.shape()); });
-    update->add_flag("--check", o.check, "Ask the registries, and change nothing")->required();
-    update->add_option("NAME", o.names, "Projects, services or protected hosts (default: all)");
+    CLI::App* update = add_table(
+        app_, "update", "Update projects to newer images, and undo that if they fail", [&o] {
+          return o.check ? check_updates(o.agent(), o.names, o.shape())
+                         : update_projects(o.agent(), o.names, o.update);
+        });
+    CLI::Option* check =
+        update->add_flag("--check", o.check, "Only list the tags that have a newer image");
+    update->get_option("--format")->needs(check);
+    CLI::Option* names = update->add_option(
+        "NAME", o.names, "Projects or protected hosts; with --check also services");
+    update->add_flag("--all", o.update.all, "All projects of protected hosts, one after the other")
+        ->excludes(names);
+    update->add_option("--watch", o.update.watch_s, "Seconds for which the new version must work")
+        ->capture_default_str()
+        ->excludes(check);
+    update
+        ->add_option("--timeout", o.update.timeout_s, "Seconds in which the new version must start")
+        ->capture_default_str()
+        ->excludes(check);
   }
 
   void backup_commands() {
@@ -803,6 +820,8 @@ class CommandLine {
         ->excludes(all, id, at, into, keep, path, skip);
     restore->add_flag("--ignore-missing-images", choice.ignore_missing_images,
                       "Restore the data even if an image cannot be had");
+    restore->add_flag("-d,--detach", choice.detach, "Begin it, and do not wait for its end")
+        ->excludes(dry, into);
     restore->add_flag("--abandon", choice.abandon, "Give up an unfinished restore")
         ->excludes(all, dry, into);
     restore->add_option("--timeout", choice.timeout_s, "Seconds for each wait but the download")

@@ -1,9 +1,12 @@
-// `kith update --check`
+#include "cli/update_command.h"
 
+#include <cstdlib>
 #include <map>
+#include <ranges>
 
 #include "base/json.h"
-#include "cli/commands.h"
+#include "base/listed.h"
+#include "cli/projects/operations.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/table.h"
@@ -52,12 +55,109 @@ void print_updates(const Json& images) {
                              counted(counts["current"], "image") + " up to date.\n");
 }
 
-}  // namespace
-
-int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format) {
+std::string updates_route(const std::vector<std::string>& names) {
   std::string target = "/kith/v1/updates?";
   for (const std::string& name : names) target += "name=" + percent_encode(name) + "&";
   target.pop_back();
+  return target;
+}
+
+/// The project's latest, once this host has heard of the one with that ID.
+std::optional<Operation> update_after(const AgentClient& agent, const std::string& id) {
+  std::optional<Operation> found;
+  await_late_news([&] {
+    for (const Json& entry : ask_list(agent, "/kith/v1/operations").value_or(Json::array()))
+      if (const auto one = operation_from_json(text_at(entry, "record"));
+          one && (one->id == id || (found && one->project == found->project &&
+                                    one->update.member == found->update.member)))
+        found = *one;
+    return found.has_value();
+  });
+  return found;
+}
+
+/// Also on the host that takes the project over.
+Result<Operation> follow_update(const AgentClient& agent, const std::string& id) {
+  std::optional<Operation> update = update_after(agent, id);
+  if (!update)
+    return fail("the update has begun, but this host has not heard of it. See `kith operation`");
+  explain_interrupt(*update);
+  for (;;) {
+    if (Status known = follow_operations(agent, {&*update, 1}); !known) return fail(known.error());
+    auto next = update_after(agent, update->id);
+    if (!next || next->id == update->id || next->update.taken_from.empty()) return *update;
+    update = std::move(next);
+  }
+}
+
+Status update_project(const AgentClient& agent, const std::string& name, bool named,
+                      const UpdateChoice& choice) {
+  const auto variable = [](const char* key) {
+    const char* value = std::getenv(key);
+    return percent_encode(value == nullptr ? "" : value);
+  };
+  const std::string route = "/kith/v1/projects/update?name=" + percent_encode(name) +
+                            "&watch=" + std::to_string(choice.watch_s) +
+                            "&timeout=" + std::to_string(choice.timeout_s) +
+                            "&retry=" + (named ? "1" : "0") + "&home=" + variable("HOME") +
+                            "&docker_config=" + variable("DOCKER_CONFIG");
+  Result<std::string> begun;
+  await_late_news([&] {
+    begun = agent.ask("POST", route);
+    return begun || begun.error().code != ErrorCode::kConflict;
+  });
+  if (!begun && begun.error().code == ErrorCode::kNotFound)
+    return print(begun.error().message + ".\n"), Status{};
+  const auto ended = begun
+                         ? follow_update(agent, text_at(parse_json(*begun).value_or(Json()), "id"))
+                         : fail(begun.error());
+  if (!ended) return fail(ended.error());
+  const UpdateOrder& order = ended->update;
+  if (!order.log.empty())
+    for (const auto line : std::views::split(order.log, '\n'))
+      print(one_line(std::string(line.begin(), line.end()), 0, Format::kFullTable) + "\n");
+  if (ended->state == Operation::State::kUndone && !order.stopped)
+    return fail(name + " was not updated: " + ended->error);
+  if (Status outcome = outcome_of(*ended); !outcome)
+    return fail(outcome.error().message +
+                (ended->state == Operation::State::kUndone ? ". The old version runs again" : ""));
+  std::vector<std::string> tags;
+  for (const auto& [tag, image] : order.pulled.newer) tags.push_back(tag);
+  print(tags.empty()
+            ? name + " is up to date.\n"
+            : name + " runs the new " + listed(tags) + ". For a day, `kith snapshot restore " +
+                  name + " " + std::string(kPointIdPrefix) + std::to_string(order.point) +
+                  "` brings back the old version with its data.\n");
+  return {};
+}
+
+}  // namespace
+
+int update_projects(const AgentClient& agent, const std::vector<std::string>& names,
+                    const UpdateChoice& choice) {
+  (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  if (names.empty() && !choice.all) return fail_with("name a project, or add --all or --check");
+  const auto images = ask_list(agent, updates_route(names));
+  if (!images) return fail_with(images.error());
+  std::set<std::string> projects;
+  int status = 0;
+  for (const Json& one : *images)
+    if (text_at(one, "service").empty())
+      projects.insert(text_at(one, "project"));
+    else if (!choice.all)
+      status = fail_with(text_at(one, "service") +
+                         " is a service. Update it with `kith deploy` or `docker service update`");
+  if (projects.empty() && status == 0) print("No protected host has such a project.\n");
+  for (const std::string& name : projects)
+    if (const Status done =
+            update_project(agent, name, std::ranges::count(names, name) != 0, choice);
+        !done)
+      status = fail_with(done.error());
+  return status;
+}
+
+int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format) {
+  const std::string target = updates_route(names);
   const auto images = ask_list(agent, target);
   if (!images) return fail_with(images.error());
   const auto answer = agent.ask("POST", target, dump(logins_for(*images)), std::chrono::hours(1));

@@ -350,6 +350,7 @@ Status set_deleted_aside(CopyHost& host, const StorageItem& item) {
   const std::string from = host.places.standby(item, *copy);
   if (copy->role != CopyRole::kStandby) return host.places.set_aside(item, Places::Why::kDeleted);
   if (host.places.locate(item, *copy) == from && has_entries(from)) {
+    host.points.outlive(item, host.trackers);
     KeptCopy kept = host.places.new_kept(item, copy->path, KeptCopy::kEarlierPrefix + random_id());
     kept.bytes = measure(from).value_or(TreeSize{}).allocated;
     if (Status noted = host.ledger.change(

@@ -178,11 +178,10 @@ Status Wire::send_frame(ByteView frame) {
   return sealed ? write_all(*sealed) : fail(sealed.error());
 }
 
-bool Wire::readable(Duration within) const {
-  pollfd waits{socket_.get(), POLLIN, 0};
-  return !frames_.empty() ||
-         poll(&waits, 1,
-              static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(within).count())) > 0;
+bool Wire::readable(Duration within, int bell) const {
+  pollfd waits[] = {{socket_.get(), POLLIN, 0}, {bell, POLLIN, 0}};
+  const auto ms = static_cast<int>(std::chrono::ceil<std::chrono::milliseconds>(within).count());
+  return !frames_.empty() || (poll(waits, 2, ms) > 0 && waits[0].revents != 0);
 }
 
 bool Wire::delivered() const {

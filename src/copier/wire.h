@@ -44,8 +44,9 @@ class Wire final : public OpSink {
   /// Gives `ops` all that comes before the next message. A refusal is an error: kInvalid if it is
   /// lasting.
   [[nodiscard]] Result<Message> receive(OpSink* ops = nullptr);
-  /// Whether something arrives within that time, or the connection ends.
-  [[nodiscard]] bool readable(Duration within) const;
+  /// Whether something arrives within that time, or the connection ends. It returns early if `bell`
+  /// is readable.
+  [[nodiscard]] bool readable(Duration within, int bell = -1) const;
   /// To wait for several wires at once.
   [[nodiscard]] int descriptor() const { return socket_.get(); }
   /// Whether the other host has acknowledged all that was sent.

@@ -50,11 +50,11 @@ class Scratch {
 };
 
 /// Where the kernel cannot tell of it (before 5.3), it is waited for without a limit.
-bool ends_in_time(pid_t child) {
+bool ends_in_time(pid_t child, std::chrono::seconds time) {
   const int fd = static_cast<int>(syscall(SYS_pidfd_open, child, 0));
   if (fd < 0) return true;
   pollfd end{fd, POLLIN, 0};
-  const auto limit = static_cast<int>(std::chrono::milliseconds(kMaxCommandTime).count());
+  const auto limit = static_cast<int>(std::chrono::milliseconds(time).count());
   int ready = 0;
   do {
     ready = poll(&end, 1, limit);
@@ -65,7 +65,8 @@ bool ends_in_time(pid_t child) {
 
 }  // namespace
 
-Result<CommandEnd> run_command(const std::vector<std::string>& words, const std::string& input) {
+Result<CommandEnd> run_command(const std::vector<std::string>& words, const std::string& input,
+                               std::chrono::seconds limit) {
   Scratch in;
   Scratch out;
   Scratch errors;
@@ -102,13 +103,13 @@ Result<CommandEnd> run_command(const std::vector<std::string>& words, const std:
   if (spawned == ENOENT) return CommandEnd{kNoSuchProgram, "", words.front() + ": no such program"};
   if (spawned != 0) return fail(words.front() + ": " + std::strerror(spawned));
 
-  const bool in_time = ends_in_time(child);
+  const bool in_time = ends_in_time(child, limit);
   if (!in_time) kill(child, SIGKILL);
   int status = 0;
   while (waitpid(child, &status, 0) < 0)
     if (errno != EINTR) return fail(words.front() + ": " + std::strerror(errno));
   if (!in_time)
-    return fail(words.front() + ": took longer than " + std::to_string(kMaxCommandTime.count()) +
+    return fail(words.front() + ": took longer than " + std::to_string(limit.count()) +
                 " s, and was killed");
   if (std::max(out.size(), errors.size()) > kMaxCommandOutput)
     return fail(words.front() + ": printed more than " + std::to_string(kMaxCommandOutput >> 20) +

@@ -21,6 +21,7 @@ constexpr std::chrono::seconds kMaxCommandTime{30};    ///< killed if it takes l
 /// looked for where administrators' programs are, too. `input` is what it reads. A failure of the
 /// program is no failure of this.
 [[nodiscard]] Result<CommandEnd> run_command(const std::vector<std::string>& words,
-                                             const std::string& input = {});
+                                             const std::string& input = {},
+                                             std::chrono::seconds limit = kMaxCommandTime);
 
 }  // namespace kith

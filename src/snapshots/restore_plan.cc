@@ -142,11 +142,11 @@ class RestorePlanner {
     for (const std::string& name : out_.record.spared)
       if (!name.starts_with(kDefinitionsLink) && !name.starts_with(kNotSpared) &&
           !is_neighbours(name))
-        out_.lines.push_back("= " + name + " is not taken from this snapshot");
+        out_.lines.push_back("= " + name + " is not taken from this " + source_word());
     for (const PartContents& part : source_.parts)
       for (const std::string& what : part.left_out)
         if (!is_neighbours(what.substr(0, what.find(": "))))
-          fitted_.notes.insert("not in the snapshot: " + what);
+          fitted_.notes.insert("not in the " + source_word() + ": " + what);
     for (const std::string& note : fitted_.notes) out_.lines.push_back("  " + note);
     return std::move(out_);
   }
@@ -390,6 +390,7 @@ class RestorePlanner {
       for (const auto& [path, replaced] : tree.pieces)
         if (replaced) out_.lines.push_back("~ " + path + " on " + (*host)->name);
       if (!out_.record.path.empty() || !tree.pieces.empty()) continue;
+      if (!out_.record.spared.contains(tree.item.name)) note_other_writers(tree.item);
       const auto slot = std::ranges::find(contents.anonymous, tree.item.name, &SlotVolume::name);
       out_.lines.push_back("~ " +
                            (slot == contents.anonymous.end() ? tree.item.text()
@@ -398,6 +399,18 @@ class RestorePlanner {
                            (out_.record.undoes.empty() ? ", " + size_text(tree.bytes) : ""));
     }
     return {};
+  }
+
+  [[nodiscard]] std::string source_word() const {
+    return out_.record.from_points() ? "restore point" : "snapshot";
+  }
+
+  /// Of a project's item that others write to as well.
+  void note_other_writers(const StorageItem& item) {
+    for (const auto& [name, other] : unit_in(site_.definitions, out_.record.project).projects)
+      if (!out_.record.member.empty() && name != out_.record.member && other.writes(item))
+        fitted_.notes.insert(name + " also writes to " + item.text() +
+                             ", and loses its newer changes there");
   }
 
   void describe(const HostUnit& unit) {

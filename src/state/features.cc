@@ -95,6 +95,8 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
     Feature{kSyncFeature, "service/", service_chooses_sync},
     Feature{kSyncFeature, "config/", setting_chooses_sync},
+    Feature{"updates", "action/operation/",
+            [](const Value& doc) { return doc["update"].present(); }},
     Feature{kWitnessFeature, kWitnessPrefix, [](const Value&) { return true; }},
 };
 

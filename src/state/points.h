@@ -35,7 +35,7 @@ struct PointNote {
   int64_t since = 0;
   std::string project = {};
   std::set<std::string> images = {};  ///< ImagePin::key
-  std::string sealed = {};            ///< Definitions::json, encrypted as a backup
+  std::string encrypted = {};         ///< Definitions::json, as in a backup
 };
 
 struct PointRef {
@@ -62,6 +62,8 @@ struct PointOrder {
     kDescribe,
     kFill,    ///< the stages of `trees`. Another call adds what a review has removed.
     kExport,  ///< `trees`, each to its relative `path` in the empty `folder`
+    kTake,    ///< one now, of the first of `items` and all that are copied with it. It stays for a
+              ///< day.
   };
   Step step = Step::kList;
   std::vector<PointRef> points = {};

@@ -9,10 +9,10 @@ namespace kith {
 
 KITH_JSON(DataTree, item, path, file, live, files, bytes, labels, parents, below, stored, present,
           excluded, pieces)
-KITH_JSON(PointNote, id, since, project, images, sealed)
+KITH_JSON(PointNote, id, since, project, images, encrypted)
 KITH_JSON(PointRef, host, at)
 KITH_JSON(PointSeries, host, project, items, times)
-KITH_JSON_ENUM(PointOrder::Step, kExport)
+KITH_JSON_ENUM(PointOrder::Step, kTake)
 KITH_JSON(PointOrder, step, points, trees, folder, items, note)
 KITH_JSON(PointAnswer, series, note, trees, journal, lost)
 

@@ -221,13 +221,14 @@ TEST_CASE("points: a camera and a rewritten file cost the oldest points, and nev
   if (!at.start(10)) return;
   const TestLink link(at.a, at.b);
   const int64_t first = at.settle(link);
-  for (uint64_t clip = 0; clip < 12; ++clip) {
+  for (uint64_t clip = 0; clip < 44; ++clip) {
     put_file(at.a.volume + "/clip" + std::to_string(clip), random_text(4 << 20, clip + 1));
     fs::remove(at.a.volume + "/clip" + std::to_string(clip - 1));
     at.settle(link);
   }
   at.b.copier->points.tend(read_now().wall);
-  CHECK(at.b.copier->points.bytes() <= 20 << 20);
+  CHECK(at.b.copier->points.bytes() > 20 << 20);
+  CHECK(usable_bytes(open_root(at.b.root)->get()) > 20 << 20);
   REQUIRE(at.times(at.b).front() > first);
   std::erase_if(at.expected,
                 [&](const auto& one) { return one.first.at < at.times(at.b).front(); });
@@ -242,6 +243,41 @@ TEST_CASE("points: a camera and a rewritten file cost the oldest points, and nev
            random_text(usable_bytes(open_root(at.b.root)->get()) - (12 << 20), 30));
   link.wait_equal();
   CHECK(at.b.copy().whole());
+}
+
+TEST_CASE("points: a file that would not fit without them costs none") {
+  Standby at("ext4", 100);
+  if (!at.start()) return;
+  std::optional<TestLink> link(std::in_place, at.a, at.b);
+  const int64_t first = at.settle(*link);
+  put_file(at.a.volume + "/rows", "newer");
+  at.settle(*link);
+  put_file(at.a.volume + "/film", random_text(120 << 20, 2));
+  const auto is_refused = [&] {
+    return link->state().error.find("Free some space") != std::string::npos;
+  };
+  link->wait_until(is_refused);
+  link.emplace(at.a, at.b);
+  link->wait_until(is_refused);
+  CHECK(at.times(at.b).front() == first);
+}
+
+TEST_CASE_FIXTURE(Standby, "points: a demand gets one at once, which stays for a day") {
+  if (!start()) return;
+  b.setup.points_interval = 1h;
+  restart(b);
+  CHECK(!b.copier->points.demand(b.items.front()));
+  const TestLink link(a, b);
+  link.wait_equal();
+  for (const char* text : {"one", "two", "three"}) {
+    put_file(a.volume + "/rows", text);
+    link.wait_current();
+    const auto taken = b.copier->points.demand(b.items.front());
+    REQUIRE(taken);
+    expected.emplace_back(PointRef{b.identity.id(), taken->times.at(0)}, describe(a.volume));
+  }
+  b.copier->points.tend({read_now().wall.ms + 2 * kHourMs});
+  compare(a, b);
 }
 
 TEST_CASE_FIXTURE(Standby, "points: none is left of a copy that was changed without a round") {

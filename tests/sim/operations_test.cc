@@ -180,6 +180,7 @@ FakeCommand& start(ProjectScene& scene, Kind kind, size_t host, size_t move_to) 
     case Kind::kProtect:
       return scene.protect(host, 2).pause(3s).signal(OperationSignal::kDone);
     case Kind::kEject:
+    case Kind::kUpdate:
       break;
   }
   return scene.eject(host).signal(OperationSignal::kDone);

@@ -516,6 +516,7 @@ std::string ProjectScene::flaw_of_finished(const Operation& one) const {
       return unless(is_gone(seen), "kith still has some of it") +
              unless(has_newest_data(owner), "its data is on another host");
     case OperationKind::kDeploy:
+    case OperationKind::kUpdate:
       break;
   }
   return {};

@@ -123,6 +123,7 @@ class NativeApi {
   }
   void cancel_operation(const Call& call) { operations_.cancel(call.exchange); }
   void drill(const Call& call) { operations_.drill(call.exchange); }
+  void update_project(const Call& call) { operations_.update(call.exchange); }
   void last_drill(const Call& call) { operations_.last_drill(call.exchange); }
   void preview_alone(const Call& call) { preview_alone_start(cluster_, call.exchange); }
   void protected_hosts(const Call& call);
@@ -144,7 +145,10 @@ class NativeApi {
     if (!forwarded(call)) alerts_.test(call.exchange, call.argument);
   }
   void list_points(const Call& call) { points_.list(call.exchange); }
-  void describe_point(const Call& call) { points_.describe(call.exchange); }
+  void describe_point(const Call& call) {
+    points_.ask_copier(call.exchange, PointOrder::Step::kDescribe);
+  }
+  void take_point(const Call& call) { points_.ask_copier(call.exchange, PointOrder::Step::kTake); }
   void list_restores(const Call& call) { restores_.list(call.exchange); }
   void restore_step(const Call& call) {
     if (!forwarded(call)) restores_.step(call.exchange, call.argument);

@@ -11,9 +11,11 @@
 #include "probes/cluster_view.h"
 #include "probes/port_probe.h"
 #include "probes/site_probe.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/drill_record.h"
 #include "projects/operations/operation_report.h"
+#include "projects/operations/update_plan.h"
 #include "projects/places.h"
 #include "projects/protection_checks.h"
 
@@ -39,24 +41,26 @@ void OperationsApi::list(const ExchangePtr& exchange) const {
 }
 
 void OperationsApi::begin(const ExchangePtr& exchange) {
-  exchange->collect(kMaxBatch * kMaxActionBody, guard_([this, exchange](const Bytes& body) {
-                      std::vector<Operation> operations;
-                      std::istringstream lines{std::string(as_text(body))};
-                      for (std::string line; std::getline(lines, line);) {
-                        auto one = operation_from_json(line);
-                        if (!one) return refuse_with(exchange, one.error());
-                        if (one->kind == Operation::Kind::kDrill)
-                          return exchange->send_error(
-                              400, "a drill begins with POST /kith/v1/projects/drill");
-                        operations.push_back(std::move(*one));
-                      }
-                      if (operations.empty() ||
-                          operations.size() > (operations.front().by_command() ? 1 : kMaxBatch))
-                        return exchange->send_error(400, "post one command, or 1 to " +
-                                                             std::to_string(kMaxBatch) +
-                                                             " other operations, each on a line");
-                      check_and_begin(exchange, std::move(operations));
-                    }));
+  exchange->collect(
+      kMaxBatch * kMaxActionBody, guard_([this, exchange](const Bytes& body) {
+        std::vector<Operation> operations;
+        std::istringstream lines{std::string(as_text(body))};
+        for (std::string line; std::getline(lines, line);) {
+          auto one = operation_from_json(line);
+          if (!one) return refuse_with(exchange, one.error());
+          if (one->kind == Operation::Kind::kDrill)
+            return exchange->send_error(400, "a drill begins with POST /kith/v1/projects/drill");
+          if (one->kind == Operation::Kind::kUpdate || one->update != UpdateOrder{})
+            return exchange->send_error(400, "an update begins with POST /kith/v1/projects/update");
+          operations.push_back(std::move(*one));
+        }
+        if (operations.empty() ||
+            operations.size() > (operations.front().by_command() ? 1 : kMaxBatch))
+          return exchange->send_error(400, "post one command, or 1 to " +
+                                               std::to_string(kMaxBatch) +
+                                               " other operations, each on a line");
+        check_and_begin(exchange, std::move(operations));
+      }));
 }
 
 void OperationsApi::check_and_begin(const ExchangePtr& exchange,
@@ -183,6 +187,39 @@ void OperationsApi::last_drill(const ExchangePtr& exchange) const {
   const ClusterView view = cluster_view(cluster_);
   const auto last = project_named(view, query_of(exchange, "name")).last_drill;
   exchange->send_json(200, dump(last ? drill_json(*last, view) : Json()));
+}
+
+void OperationsApi::update(const ExchangePtr& exchange) {
+  constexpr int kLongestWaitS = 86'400;
+  UpdateOrder asked{.member = query_of(exchange, "name"),
+                    .home = query_of(exchange, "home"),
+                    .docker_config = query_of(exchange, "docker_config"),
+                    .retries = query_of(exchange, "retry") == "1"};
+  Duration patience = Operation{}.patience;
+  for (const auto& [key, span] : {std::pair("watch", &asked.watch), {"timeout", &patience}}) {
+    const std::string text = query_of(exchange, key);
+    const int seconds = std::atoi(text.c_str());
+    if (text.empty()) continue;
+    if (std::to_string(seconds) != text || seconds < 1 || seconds > kLongestWaitS)
+      return exchange->send_error(400, key + (": '" + text) +
+                                           "' is no number of seconds from 1 to " +
+                                           std::to_string(kLongestWaitS));
+    *span = std::chrono::seconds(seconds);
+  }
+  const ClusterView view = cluster_view(cluster_);
+  for (const auto& [name, host] : all_projects(view)) {
+    if (!unit_or_empty(host).projects.contains(asked.member) || host.set == nullptr) continue;
+    if (host.set->phase == CopySet::Phase::kServing && host.set->primary != view.self)
+      return forward_(exchange, host.set->primary);
+    auto planned = plan_update(host, std::move(asked), view);
+    if (!planned) return refuse_with(exchange, planned.error());
+    planned->patience = patience;
+    return cluster_.begin_operations(
+        {std::move(*planned)}, [exchange](const Result<std::string>& id) {
+          id ? exchange->send_json(200, dump({{"id", *id}})) : refuse_with(exchange, id.error());
+        });
+  }
+  exchange->send_error(404, "no protected host has the project '" + asked.member + "'");
 }
 
 void OperationsApi::places(const ExchangePtr& exchange) const {

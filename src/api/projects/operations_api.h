@@ -34,6 +34,8 @@ class OperationsApi {
   void drill(const ExchangePtr& exchange);
   /// GET projects/drill?name=: the last one, or null.
   void last_drill(const ExchangePtr& exchange) const;
+  /// POST projects/update?name=: begins the update of a protected host's project on its primary.
+  void update(const ExchangePtr& exchange);
   /// GET projects/places?name=[&to=NODE]: projects/places.h.
   void places(const ExchangePtr& exchange) const;
 

@@ -141,14 +141,14 @@ void PointsApi::finish(Listing& listing) {
   }));
 }
 
-void PointsApi::describe(const ExchangePtr& exchange) {
+void PointsApi::ask_copier(const ExchangePtr& exchange, PointOrder::Step step) {
   if (cluster_.storage() == nullptr || !cluster_.storage()->copies().copier().up)
     return exchange->send_error(503, "its copier does not answer");
-  exchange->collect(kMaxPointOrder, [&cluster = cluster_, exchange](const Bytes& body) {
+  exchange->collect(kMaxPointOrder, [&cluster = cluster_, exchange, step](const Bytes& body) {
     const auto order = from_json_text<PointOrder>(as_text(body), "the request");
     if (!order) return refuse_with(exchange, order.error());
-    cluster.storage()->copies().points("describe",
-                                       {PointOrder::Step::kDescribe, order->points, order->trees},
+    cluster.storage()->copies().points(step == PointOrder::Step::kTake ? "take" : "describe",
+                                       {step, order->points, order->trees, {}, order->items},
                                        [exchange](const Result<PointAnswer>& answer) {
                                          answer ? exchange->send_json(200, json_text(*answer))
                                                 : refuse_with(exchange, answer.error());

@@ -8,7 +8,8 @@
 
 namespace kith {
 
-/// `GET /kith/v1/points` and `POST /kith/v1/points/describe`: docs/reference/http-api.md.
+/// `GET /kith/v1/points`, and `POST` to `describe` and `take` below that:
+/// docs/reference/http-api.md.
 class PointsApi {
  public:
   static constexpr size_t kMaxListings = 32;  ///< at one time
@@ -19,7 +20,8 @@ class PointsApi {
   PointsApi& operator=(const PointsApi&) = delete;
 
   void list(const ExchangePtr& exchange);
-  void describe(const ExchangePtr& exchange);
+  /// kDescribe or kTake.
+  void ask_copier(const ExchangePtr& exchange, PointOrder::Step step);
 
  private:
   struct Listing;

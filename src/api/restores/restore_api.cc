@@ -55,7 +55,8 @@ void RestoreApi::list(const ExchangePtr& exchange) const {
 
 void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {
   if (name != "record" && (cluster_.storage() == nullptr || cluster_.engine_socket().empty()))
-    return exchange->send_error(409, "this host cannot run restic. Use a host with Docker");
+    return exchange->send_error(409,
+                                "this host has no Docker, and so no data. Use a host with Docker");
   if (name == "files") return list_files(exchange);
   exchange->collect(kMaxActionBody, [&cluster = cluster_, weak = std::weak_ptr(steps_), exchange,
                                      name](const Bytes& body) {

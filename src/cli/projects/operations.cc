@@ -248,7 +248,9 @@ void explain_interrupt(const Operation& operation) {
 Status await_earlier_command(const AgentClient& agent, const std::string& project,
                              Operation::Kind kind) {
   for (Operation& one : live_operations(agent, project)) {
-    if (one.kind <= Operation::Kind::kDeploy || (one.attached() && one.kind != kind)) continue;
+    if (!one.by_command() || one.kind == Operation::Kind::kDeploy ||
+        (one.attached() && one.kind != kind))
+      continue;
     print("Waiting for " + one.title() + " that an earlier command has begun on " + one.owner_name +
           "\n");
     if (Status known = follow_operations(agent, {&one, 1}); !known) return known;

@@ -35,6 +35,7 @@ class RestoreCommand {
     if (restores_.empty() || choice_.dry_run) return failed_.empty() ? 0 : 1;
     if (Status begun = begin(); !begun)
       return begun.error().message.empty() ? 1 : fail_with(begun.error());
+    if (choice_.detach) return failed_.empty() ? 0 : 1;
     explain_interrupt(restores_.front());
     if (Status known = follow_operations(agent_, restores_); !known)
       return fail_with(known.error());
@@ -151,6 +152,10 @@ class RestoreCommand {
                                         ? WallTime{std::atoll(id.c_str() + kPointIdPrefix.size())}
                                         : *at);
     if (Status open = open_repository(); !open) return open;
+    if (text_at(catalog_.state, "snapshots") == "off" && !choice_.all)
+      return fail(
+          "snapshots are not set up. Add --at 10m for a restore point, or run `kith snapshot setup "
+          "--env-file FILE`");
     if (Status read = catalog_.read_snapshots(); !read) return read;
     if (!choice_.all) project = catalog_.name_by_snapshots(*project, choice_.snapshot);
     if (!project) return fail(project.error());

@@ -25,6 +25,7 @@ struct SnapshotRestoreChoice {
   bool undo = false;
   bool abandon = false;
   bool dry_run = false;
+  bool detach = false;
   bool yes = false;
   uint32_t timeout_s = 300;  ///< of each wait
 };

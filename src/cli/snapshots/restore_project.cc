@@ -58,7 +58,12 @@ bool report_protection(const RestoreClient& client, const RestoreRecord& record)
                                            {.only = restored_projects(client, record)});
         !up)
       return fail_with(up.error()), false;
-  if (field(state, {"standbys"}).empty()) return true;
+  const auto is_ready = [&](const std::string& host) {
+    return field(ask_json(client.agent, "/nodes/" + host).value_or(Json()), {"Status", "State"}) ==
+           "ready";
+  };
+  // The agent has warned of one that is down.
+  if (std::ranges::none_of(texts_at(state, "standbys"), is_ready)) return true;
   // An unhealthy container may have been so before, and its protection does not suffer.
   const auto ready = await_protected(
       client.agent, restored_name(record), client.patience,

@@ -166,10 +166,18 @@ Result<Json> choose_by_time(SnapshotCatalog& catalog, std::string& project, Wall
                 name.error().message.c_str());
   }
   const Json& snapshot = snapshots.first;
+  if (only_points && !point.is_null() && time_of(point) != at && !for_path &&
+      !client.member.empty())
+    return fail(std::string(kPointIdPrefix) + std::to_string(at.ms) +
+                " is gone, or is no restore point of " + client.member + ". `kith snapshot ls " +
+                client.member + "` shows their range");
   if (!snapshot.is_null() && (point.is_null() || time_of(snapshot) > time_of(point)))
     return snapshot;
   if (!point.is_null()) return point;
   const Subject subject = client.subject(project);
+  if (const Json& silent = field(*answer, {"silent"}); !silent.empty())
+    return fail("the restore points of " + subject.text() + " on " + silent.begin().key() +
+                " cannot be read now. Try again when that host is back");
   std::string choices = " It has no restore points, which only a standby keeps.";
   for (const Json& one : field(*answer, {"projects"}))
     if (text_at(one, "member") == client.member)
@@ -200,7 +208,8 @@ bool print_point_ranges(const AgentClient& agent, const std::string& project) {
     const auto time = [&](const char* key) {
       return count == 0 ? "-" : local_time_text({count_at(one, key)});
     };
-    table.add({member.empty() ? text_at(one, "project") : member, std::to_string(count),
+    table.add({member.empty() ? text_at(one, "project") : member,
+               count == 0 && !field(*answer, {"silent"}).empty() ? "?" : std::to_string(count),
                time("oldest_ms"), time("newest_ms"),
                count == 0 ? "-" : listed(texts_at(one, "hosts"))});
   }

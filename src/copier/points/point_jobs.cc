@@ -161,6 +161,11 @@ Result<PointAnswer> answer_point_order(CopyHost& host, const std::string& name,
       return fill_stages(host, name, order);
     case kExport:
       return export_points(host, name, order);
+    case kTake: {
+      if (order.items.empty()) return fail(ErrorCode::kInvalid, "name an item");
+      auto taken = host.points.demand(order.items.front());
+      return taken ? Result<PointAnswer>(PointAnswer{{std::move(*taken)}}) : fail(taken.error());
+    }
   }
   return PointAnswer{};
 }

@@ -127,6 +127,8 @@ void PointStore::read_points() {
     std::istringstream keys(row.text(2));
     for (std::string key; keys >> key;) note.images.insert(key);
   }
+  if (Database::Query sum(*db_, "SELECT coalesce(sum(bytes), 0) FROM held"); sum.step())
+    held_bytes = sum.number(0);
   const std::lock_guard lock(listing_);
   points_ = std::move(points);
   notes_ = std::move(notes);
@@ -152,7 +154,7 @@ Status PointStore::clear() {
   // Beside a folder of the user's, it may have been all that kith had there.
   if (unlink(home_.c_str()) == 0 && !missing) rmdir(parent_of(real).c_str());
   loaded_ = has_changes_ = unsynced_pages_ = unsynced_links_ = false;
-  end_ = 0;
+  held_bytes = end_ = 0;
   saved_.clear();
   mirrors.clear();
   const std::lock_guard lock(listing_);
@@ -209,7 +211,7 @@ void PointStore::add(Point point, const std::string& root, const PointNote* note
     std::string images;
     for (const std::string& key : note->images) images += key + " ";
     Database::Query(*db_, "INSERT OR IGNORE INTO notes VALUES (?, ?, ?, ?)", note->id,
-                    note->project, images, note->sealed)
+                    note->project, images, note->encrypted)
         .step();
   }
   saved_.clear();
@@ -382,6 +384,7 @@ Status PointStore::hold(const Name& name) {
   if (Database::Query row(*db_, "SELECT point FROM held WHERE inode = ?", inode); row.step())
     before = row.number(0);
   const int64_t bytes = int64_t{name.info.st_blocks} * 512;
+  if (before == 0) held_bytes += bytes;
   add_bytes(before, -bytes);
   add_bytes(points_.back().at, bytes);
   Database::Query(*db_, "REPLACE INTO held VALUES (?, ?, ?)", inode, points_.back().at, bytes)

@@ -94,6 +94,7 @@ class PointStore {
   std::recursive_mutex mutex;
   std::atomic<bool> sealing = false;  ///< a promotion has begun, and its point is yet to be added
   std::atomic<dev_t> disk = 0;
+  std::atomic<int64_t> held_bytes = 0;  ///< of `bytes`: the files that it has with `hold`
   std::map<uint64_t, Mirror> mirrors;   ///< by inode; a restart forgets them
   uint64_t renames = 0;                 ///< rises when a file may have left its path
   std::atomic<int64_t> changed_at = 0;  ///< by a round, since the copier's start

@@ -62,11 +62,16 @@ Result<Message> PointServer::answer(const Message& request, OpSink& out) {
 
 void serve_points(CopyHost& host, Wire& wire, Message request) {
   PointServer server(host.points);
-  for (;;) {
-    const auto is_foreign = [&](const StorageItem& item) {
-      return host.links.source_of(item).from != wire.peer();
+  // The owner may have deleted some items of the point since.
+  for (uint64_t allowed = 0;;) {
+    const auto is_peers = [&](const StorageItem& item) {
+      return host.links.source_of(item).from == wire.peer();
     };
-    const auto answer = std::ranges::any_of(request.items, is_foreign)
+    if (request.round != allowed &&
+        std::ranges::any_of(
+            host.points.items_of(static_cast<int64_t>(request.round)).value_or(Items{}), is_peers))
+      allowed = request.round;
+    const auto answer = !request.items.empty() && request.round != allowed
                             ? fail("it is no longer a standby of this host")
                             : server.answer(request, wire);
     if (!answer) return wire.refuse(answer.error());

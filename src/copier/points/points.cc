@@ -1,6 +1,7 @@
 #include "copier/points/points.h"
 
 #include <fcntl.h>
+#include <sys/eventfd.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -142,12 +143,18 @@ int64_t Points::used_on(dev_t disk) const {
   return sum;
 }
 
-/// A tenth of the disk stays free. On a fuller one they take a sixteenth of what is free.
+/// A tenth of the disk stays free. On a fuller one they take a sixteenth of what is free. Deleted
+/// files take no new room, so they do not count for the share while a fifth is free.
 int64_t Points::spare_on(int disk) const {
   const int64_t size = disk_bytes(disk);
   const int64_t used = used_on(disk_of(disk));
   const int64_t free = usable_bytes(disk) + used;
-  return std::min(share_of(disk_of(disk), size), std::max(free - size / 10, free / 16)) - used;
+  const int64_t share = share_of(disk_of(disk), size);
+  int64_t held = 0;
+  for (const Store& store : loaded())
+    held += store->disk == disk_of(disk) ? store->held_bytes.load() : 0;
+  const int64_t most = share == 0 ? 0 : std::max(share, std::min(share + held, free - size / 5));
+  return std::min(most, std::max(free - size / 10, free / 16)) - used;
 }
 
 /// Of the item whose points are the largest, so that a camera costs no other project its points.
@@ -163,7 +170,10 @@ bool Points::drop_oldest(dev_t disk) {
   if (!lock) return false;
   PointStore& store = *stores.front().second;
   if (store.sealing || store.points().empty()) return false;
-  if (mirrored_bytes(store) == 0) return (store.open() && store.drop(0)) || store.clear();
+  if (mirrored_bytes(store) == 0) {
+    if (store.points().size() == 1) report_loss(store, {ErrorCode::kTooLarge, "they have no room"});
+    return (store.open() && store.drop(0)) || store.clear();
+  }
   if (!store.open()) return false;
   while (!store.mirrors.empty()) store.drop_mirror(store.mirrors.begin()->first);
   return true;
@@ -255,11 +265,13 @@ bool Points::is_due(const Items& items, Instant taken) {
     if (updated_.contains(items.front())) return true;
   }
   if (read_now().mono < taken + interval_) return false;
-  return std::ranges::any_of(with_points(items), [&](const StorageItem& item) {
+  const Items copied = with_points(items);
+  return std::ranges::any_of(copied, [&](const StorageItem& item) {
     const Store store = find(item);
     if (!store) return true;
     const std::lock_guard lock(store->mutex);
-    return !store->is_saving() || store->has_changes();
+    return !store->is_saving() || store->has_changes() ||
+           store->points().back().items != copied.size();
   });
 }
 
@@ -276,7 +288,7 @@ Point Points::next_point(const Items& items) {
     if (!points.empty()) newest = std::max(newest, points.back().at);
   }
   const int64_t taken = ledger_.find(items.front()).value_or(Copy{}).taken.ms;
-  if (out.at <= newest) out.at = std::min(now, taken + kToArriveMs);
+  if (out.at <= newest) out.at = taken == 0 ? now : std::min(now, taken + kToArriveMs);
   out.at = std::max(out.at, newest + 1);
   const std::vector<Store> stores = loaded();
   const std::lock_guard lock(mutex_);
@@ -287,7 +299,7 @@ Point Points::next_point(const Items& items) {
   return out;
 }
 
-void Points::take(const Items& all_items, bool lasting) {
+Result<PointSeries> Points::take(const Items& all_items, bool lasting) {
   {
     const std::lock_guard lock(mutex_);
     lasting = updated_.erase(all_items.front()) != 0 || lasting;
@@ -300,23 +312,26 @@ void Points::take(const Items& all_items, bool lasting) {
   for (const StorageItem& item : items) {
     const Copy copy = ledger_.find(item).value_or(Copy{});
     const Fd disk = open_folder(AT_FDCWD, places_.standby(item, copy));
-    if (!disk || !copy.whole() || share_of(disk_of(disk.get()), disk_bytes(disk.get())) == 0)
-      return;
+    if (!disk || !copy.whole()) return fail("its copy of " + item.text() + " is incomplete");
+    if (copy.taken == WallTime{}) return fail("its copy of " + item.text() + " is catching up");
+    if (share_of(disk_of(disk.get()), disk_bytes(disk.get())) == 0)
+      return fail("restore points are off there. Set volumes.points_percent");
     // Else `all` could delete the new folder.
     PointStore& store = *stores.emplace_back(adopt(home_of(item), item));
     locks.emplace_back(store.mutex);
-    if (find(item) && !(store.open() && check_chain(store)) && !store.clear()) return;
-    // The clock has been set back, or has yet to be set.
-    if (store.sealing || (!store.points().empty() && store.points().back().at > now + 1'000))
-      return;
+    if (find(item) && !(store.open() && check_chain(store)) && !store.clear())
+      return fail("its points are damaged");
+    if (store.sealing) return fail("it is still saving its earlier points");
+    if (!store.points().empty() && store.points().back().at > now + 1'000)
+      return fail("its clock has been set back, or has yet to be set");
     is_new = is_new || !store.is_saving() || store.has_changes() ||
              store.points().back().at != stores.front()->points().back().at ||
              store.points().back().items != items.size();
   }
-  if (items.empty()) return;
+  if (items.empty()) return fail("it keeps that data at its own path");
   Point point = is_new ? next_point(items) : stores.front()->points().back();
   const auto note = is_new ? note_at(all_items.front(), point.at) : std::nullopt;
-  if (is_new && !note) return;
+  if (is_new && !note) return fail("its agent has not described the project yet");
   point.note = note ? note->id : point.note;
   point.stays = lasting ? now + kLastingMs : 0;
   for (size_t i = 0; i < items.size(); ++i) {
@@ -327,8 +342,41 @@ void Points::take(const Items& all_items, bool lasting) {
     if (done && is_new) store.add(point, copy.root, i == 0 ? &*note : nullptr);
     if (done && !is_new) store.keep_until(point.at, point.stays);
     if (done) done = store.commit();
-    if (!done) return report_loss(store, done.error()), (void)store.clear();
+    if (!done) return report_loss(store, done.error()), (void)store.clear(), fail(done.error());
   }
+  return PointSeries{.items = items, .times = {point.at}};
+}
+
+std::shared_ptr<Points::Bell> Points::bell_for(const Items& items) {
+  auto bell = std::make_shared<Bell>(Bell{items, Fd(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK))});
+  const std::lock_guard lock(mutex_);
+  std::erase_if(bells_, [](const auto& one) { return one.expired(); });
+  bells_.push_back(bell);
+  return bell;
+}
+
+std::vector<Points::Demand> Points::demands_of(Bell& bell) {
+  const std::lock_guard lock(mutex_);
+  if (eventfd_t count = 0; !bell.demands.empty()) (void)eventfd_read(bell.fd.get(), &count);
+  return std::exchange(bell.demands, {});
+}
+
+Result<PointSeries> Points::demand(const StorageItem& item) {
+  constexpr Duration kRoundEnds = std::chrono::seconds(10);
+  const auto own = std::make_shared<Demand::element_type>();
+  auto taken = own->get_future();
+  {
+    const std::lock_guard lock(mutex_);
+    std::shared_ptr<Bell> bell;
+    for (const auto& known : bells_)
+      if (auto one = known.lock(); one && std::ranges::count(one->items, item) != 0) bell = one;
+    if (!bell) return fail("its copier is not connected to the primary");
+    bell->demands.push_back(own);
+    (void)eventfd_write(bell->fd.get(), 1);
+  }
+  if (taken.wait_for(kRoundEnds) != std::future_status::ready)
+    return fail("it is busy with a copy");
+  return taken.get();
 }
 
 Result<Points::Guard> Points::save(const Items& items, const std::vector<int>& roots,
@@ -451,6 +499,24 @@ void Points::seal(const Items& items, Trackers& trackers) {
   for (const auto& wait : waits) (void)wait.wait_for(until - read_now().mono);
 }
 
+void Points::outlive(const StorageItem& item, Trackers& trackers) {
+  const Store store = find(item);
+  const auto copy = ledger_.find(item);
+  if (!store || store->sealing || !copy) return;
+  {
+    const std::lock_guard lock(store->mutex);
+    if (!store->open() || !check_chain(*store) || !store->is_saving()) return;
+  }
+  auto root = open_copy_of(item);
+  if (!root) return;
+  // The other items lack this point, so it only serves the earlier ones.
+  Point point = next_point({item});
+  point.sealed = read_now().wall.ms;
+  point.items = 0;
+  store->sealing = true;
+  seal_one(store, point, std::nullopt, std::move(*root), trackers.acquire(item, *copy), [] {});
+}
+
 // --- Reading -----------------------------------------------------------------------------------
 
 std::vector<PointSeries> Points::list() {
@@ -462,8 +528,11 @@ std::vector<PointSeries> Points::list() {
   std::map<int64_t, Found> found;
   for (const Store& store : all()) {
     const std::vector<PointNote> notes = store->notes();
-    const bool is_known = ledger_.find(store->item()).has_value();
-    for (const Point& point : is_known ? store->points() : std::vector<Point>{}) {
+    std::vector<Point> points = store->points();
+    // Only sealed ones do without the copy.
+    while (!points.empty() && points.back().sealed == 0 && !ledger_.find(store->item()))
+      points.pop_back();
+    for (const Point& point : points) {
       Found& one = found[point.at];
       one.items.push_back(store->item());
       one.needed = point.items;
@@ -479,7 +548,10 @@ std::vector<PointSeries> Points::list() {
       series[{one.project, one.items}].push_back(at);
   }
   std::vector<PointSeries> out;
-  for (auto& [key, times] : series) out.push_back({{}, key.first, key.second, std::move(times)});
+  // The definition of a new project can arrive before its data has joined it.
+  for (auto& [key, times] : series)
+    if (!user_items(key.second).empty())
+      out.push_back({{}, key.first, key.second, std::move(times)});
   return out;
 }
 

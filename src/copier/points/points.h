@@ -3,6 +3,7 @@
 // All restore points of a host: README.md.
 
 #include <atomic>
+#include <future>
 #include <list>
 #include <map>
 #include <memory>
@@ -27,6 +28,15 @@ class Points {
   using Guard = std::vector<std::shared_ptr<void>>;
   using ReadOps = std::function<Status(OpSink&)>;
 
+  /// Someone waits for the next point of a receiver.
+  using Demand = std::shared_ptr<std::promise<Result<PointSeries>>>;
+  /// It becomes readable when there are `demands`.
+  struct Bell {
+    Items items;
+    Fd fd;
+    std::vector<Demand> demands = {};
+  };
+
   Points(const CopierSetup& setup, const Ledger& ledger, const Places& places)
       : percent_(setup.points_percent),
         interval_(setup.points_interval),
@@ -41,7 +51,10 @@ class Points {
   /// Whether to `take` one now. `taken`: when this connection last did.
   [[nodiscard]] bool is_due(const Items& items, Instant taken);
   /// Of the whole copies as they are. Their rounds must be settled. `lasting`: it stays for a day.
-  void take(const Items& items, bool lasting);
+  [[nodiscard]] Result<PointSeries> take(const Items& items, bool lasting);
+  /// For as long as the caller receives these items.
+  [[nodiscard]] std::shared_ptr<Bell> bell_for(const Items& items);
+  [[nodiscard]] std::vector<Demand> demands_of(Bell& bell);
   /// Before a round's ops are applied to the open `roots`. After a failure they must not be.
   [[nodiscard]] Result<Guard> save(const Items& items, const std::vector<int>& roots,
                                    const std::vector<std::string>& stages, const ReadOps& read);
@@ -49,6 +62,8 @@ class Points {
   [[nodiscard]] Status cut_off(const StorageItem& item);
   /// Before a promotion. It goes on by itself after half a second.
   void seal(const Items& items, Trackers& trackers);
+  /// Before a standby copy is set aside, because its owner has deleted or replaced the item.
+  void outlive(const StorageItem& item, Trackers& trackers);
   void discard(const StorageItem& item);
   /// Whether the file has another name here.
   [[nodiscard]] bool holds(const StorageItem& item, uint64_t inode) const;
@@ -56,10 +71,13 @@ class Points {
   /// Frees that much on the descriptor's disk, if all its points together would. False if it has
   /// not.
   bool make_room(int disk, int64_t bytes);
-  /// All on the disks of these copies, which are full. False if there were none.
+  /// All on the disks of these copies, which a write has found full. False if there were none.
   bool drop_beside(const Items& items);
   /// Every few seconds: deletes what has expired or is in the way, and refreshes the mirrors.
   void tend(WallTime now);
+
+  /// Has the item's receiver take a lasting one between two rounds, and waits for that.
+  [[nodiscard]] Result<PointSeries> demand(const StorageItem& item);
 
   [[nodiscard]] std::vector<PointSeries> list();
   /// The keys of those that any point needs.
@@ -106,6 +124,7 @@ class Points {
   std::set<StorageItem> updated_;  ///< their images have changed since their last point
   std::set<int64_t> named_;        ///< the times that were given to points
   std::map<std::string, std::weak_ptr<Session>> sessions_;
+  std::vector<std::weak_ptr<Bell>> bells_;
   std::atomic<bool> stopping_ = false;
   std::atomic<size_t> sealers_at_work_ = 0;
   std::list<std::jthread> sealers_;

@@ -107,6 +107,8 @@ class Preparation {
       tracker.reset();
       return stay();
     }
+    if (own_ && !damaged_ && made_anew())
+      tracker.reset(), host_.points.outlive(item_, host_.trackers);
     if (own_)
       if (Status kept = host_.places.set_aside(item_, damaged_      ? Places::Why::kRepair
                                                       : made_anew() ? Places::Why::kReplaced
@@ -372,7 +374,10 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer, const Messag
   }
   for (const auto& [device, need] : needed) {
     const int disk = need.folder.get();
-    if (const int64_t room = need.bulk ? bulk_bytes(disk) : usable_bytes(disk); need.bytes > room)
+    const auto room_there = need.bulk ? bulk_bytes : usable_bytes;
+    if (const int64_t lack = need.bytes - room_there(disk); lack > 0)
+      (void)host.points.make_room(disk, lack);
+    if (const int64_t room = room_there(disk); need.bytes > room)
       return fail(ErrorCode::kTooLarge, need.item + " needs " + size_text(need.bytes) + ", and " +
                                             need.path + " has " + size_text(room) +
                                             " to spare there. Free some space");

@@ -85,8 +85,8 @@ class Receiver {
       owed.push_back(tracker->manifest.note(kOwedNote));
     bases.trackers.clear();
     const Status finished = (full || in_doubt_ ? finish_journals : apply_journals)(host_, items_);
-    if (!full || drop_departed_beside(host_, items_) || host_.points.drop_beside(items_) ||
-        !measured_ || had_arrivals)
+    if (!full || drop_departed_beside(host_, items_) ||
+        (has_written_ && host_.points.drop_beside(items_)) || !measured_ || had_arrivals)
       return why;
     const auto index = finished ? copy_in_the_way(host_, items_, bases, changed_) : std::nullopt;
     const ReceiveOrder order =
@@ -238,13 +238,18 @@ class Receiver {
   /// Between rounds. `lasting`: whether it is due or not.
   Status take_point(bool lasting = false) {
     const auto is_rewound = [](const auto& rewind) { return rewind.has_value(); };
+    const std::vector<Points::Demand> demands = host_.points.demands_of(*bell_);
+    lasting = lasting || !demands.empty();
     if (!offer_.exact || (!lasting && !host_.points.is_due(items_, point_taken_)) || !all_whole() ||
-        std::ranges::any_of(bases_.rewinds, is_rewound))
+        std::ranges::any_of(bases_.rewinds, is_rewound)) {
+      for (const auto& one : demands) one->set_value(fail("its copy is catching up"));
       return {};
+    }
     point_taken_ = read_now().mono;
     // After a crash, logged rounds are applied again, and must not lead back before the point.
     if (Status settled = settle_log(host_, items_.front()); !settled) return settled;
-    host_.points.take(items_, lasting);
+    const auto taken = host_.points.take(items_, lasting);
+    for (const auto& one : demands) one->set_value(taken);
     return {};
   }
 
@@ -311,8 +316,8 @@ class Receiver {
       if (*wait != Scrubs::kIdle) still_.reset();
       if (const Now at = host_.quiet_streams.current(stream_); at.wall > current_)
         current_ = at.wall, note_age_if_due(at.mono);
-      const bool goes_on =
-          wire_.readable(std::clamp(check_at_ - read_now().mono, Duration{}, *wait));
+      const bool goes_on = wire_.readable(
+          std::clamp(check_at_ - read_now().mono, Duration{}, *wait), bell_->fd.get());
       if (Status taken = take_point(); !taken) return taken;
       if (goes_on) break;
     }
@@ -352,6 +357,7 @@ class Receiver {
   Status round() {
     if (Status waited = idle(); !waited) return waited;
     Round round(host_, items_, bases_, round_);
+    has_written_ = true;
     const Status done = follow(round);
     in_doubt_ = round.failed();
     if (!done) round.interrupt();
@@ -386,7 +392,7 @@ class Receiver {
       if (!message->parents.empty() &&
           (std::exchange(offer_.parents, message->parents) != message->parents || message->last))
         privacy_at_ = Instant::min();
-      if (Status fits = round.check_room(*message); !fits) return fits;
+      if (Status fits = round.check_room(*message); !fits) return has_written_ = false, fits;
       // A move must not leave the write-back of all that it has copied to the time when the service
       // is down.
       if (Status synced = offer_.exact ? Status{} : round.checkpoint(); !synced) return synced;
@@ -524,7 +530,10 @@ class Receiver {
   Instant still_until_;
   Instant settle_at_ = kNever;
   Instant noted_at_ = Instant::min();
+  bool has_written_ =
+      false;  ///< a lack of room is not that of a check, to which points have yielded
   Instant point_taken_ = Instant::min();
+  const std::shared_ptr<Points::Bell> bell_ = host_.points.bell_for(items_);
   bool in_doubt_ = false;         ///< what has arrived
   bool measured_ = false;         ///< as in Message::names, until the first commit
   std::vector<int64_t> changed_;  ///< as in Message, before the round's first op

@@ -34,8 +34,14 @@ class OperationDrafts {
   Status begin(const Operation& asked, const Drafting& host) {
     auto begun = op::accept(asked, host.self, catalog_.name_of(host.self), known_.now);
     if (!begun) return fail(begun.error());
-    if (Status free = known_.check(activity_of(asked.kind), asked.project, asked.within); !free)
+    if (!asked.update.taken_from.empty()) {
+      const auto earlier = std::ranges::find(known_.all, asked.id, &Operation::id);
+      if (earlier == known_.all.end() || !earlier->active())
+        return fail(ErrorCode::kConflict, asked.title() + " has ended");
+    } else if (Status free = known_.check(activity_of(asked.kind), asked.project, asked.within);
+               !free) {
       return free;
+    }
     begun->id = random_id();
     begun->boot = host.boot;
     if (begun->kind == Operation::Kind::kRestore)
@@ -57,7 +63,7 @@ class OperationDrafts {
   void dismiss(const std::string& project) {
     for (const Operation& one : known_.all)
       if (one.project == project && !known_.live(one) &&
-          (one.active() || one.state == Operation::State::kFailed))
+          (one.active() || one.state == Operation::State::kFailed || one.rolled_back()))
         end(one, "it was cancelled");
     for (const UnreadableOperation& one : known_.unreadable)
       if (one.project == project) remove(one.record.name, one.record.host);
@@ -66,7 +72,7 @@ class OperationDrafts {
   void sweep() {
     size_t swept = 0;
     for (const Operation& one : known_.all)
-      if (!one.active() && one.state != Operation::State::kFailed &&
+      if (!one.active() && one.state != Operation::State::kFailed && !is_remembered(one) &&
           one.written.ms < known_.now.ms - kEndedOperationStaysMs && swept++ < kMaxSweptOperations)
         remove(one.record_name(), one.owner);
   }
@@ -80,6 +86,12 @@ class OperationDrafts {
   }
 
  private:
+  /// The next update of its project needs to know which images have failed.
+  [[nodiscard]] bool is_remembered(const Operation& one) const {
+    return (one.rolled_back() || !one.update.rejected.empty()) &&
+           known_.last_update(one.project, one.update.member) == &one;
+  }
+
   std::string random_id() { return docker_id_from(as_bytes(std::to_string(rng_.next()))); }
 
   /// The command has planned on the record that it has read.

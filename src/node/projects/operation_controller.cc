@@ -7,6 +7,7 @@
 #include "node/edits/edit_queue.h"
 #include "node/store/disk_queue.h"
 #include "node/store/replica.h"
+#include "projects/operations/update_plan.h"
 
 namespace kith {
 namespace {
@@ -42,8 +43,11 @@ void OperationController::document_changed(const std::string& key, const Service
 void OperationController::read_records(Now now) {
   outdated_ = false;
   std::set<std::string> active;
+  look_at_ = kNever;
   for (Operation& one :
        stored_operations(ctx_.catalog, ctx_.store.docs(), ctx_.work, ctx_.self(), now.wall).all) {
+    if (one.owner != ctx_.self() && one.active() && one.kind == Operation::Kind::kUpdate)
+      look_at_ = std::max(now.mono + kBetweenTakeovers, ctx_.life.started + kToResume);
     if (one.owner != ctx_.self() || !one.active()) continue;
     const std::string id = *active.insert(one.id).first;
     if (runners_.contains(id)) continue;
@@ -78,6 +82,7 @@ void OperationController::advance(Now now) {
     return;
   }
   const ClusterView view = view_(now);
+  if (look_at_ <= now.mono) take_over_updates(view);
   for (auto& [id, runner] : runners_) {
     if (resuming_.contains(id) || runner.next_deadline() > now.mono) continue;
     op::Runner::Order order = runner.advance(view);
@@ -88,9 +93,19 @@ void OperationController::advance(Now now) {
   }
 }
 
+void OperationController::take_over_updates(const ClusterView& view) {
+  look_at_ = view.now.mono + kBetweenTakeovers;
+  for (const Operation& one : view.operations.all)
+    if (one.owner != view.self && one.active() && one.kind == Operation::Kind::kUpdate)
+      if (auto own = take_over_update(one, view))
+        (void)ctx_.edits.ask(ChangeOperations{ChangeOperations::kBegin,
+                                              {std::make_shared<const Operation>(std::move(*own))}},
+                             [](const Result<std::string>&) {});
+}
+
 Instant OperationController::next_deadline() const {
   if (outdated_) return ctx_.now.mono;
-  Instant next = kNever;
+  Instant next = look_at_;
   for (const auto& [id, runner] : runners_)
     next = std::min(next, resuming_.contains(id) ? std::max(ctx_.life.started + kToResume,
                                                             ctx_.now.mono + op::Runner::kTick)

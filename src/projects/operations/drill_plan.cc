@@ -142,6 +142,16 @@ Status check_drill_ports(const Operation& drill, const ClusterView& view) {
                                            " even now. See `kith logs` in its folder");
 }
 
+std::vector<DrillPort> ports_of_member(const Project& host, const std::string& name) {
+  const UnitProject& member = host.unit->projects.at(name);
+  std::vector<DrillPort> out = drill_ports(host);
+  add_sites(host, out);
+  std::erase_if(out, [&](const DrillPort& port) {
+    return !member.ports.contains({"tcp", port.number}) && !member.sites.contains(port.site);
+  });
+  return out;
+}
+
 PortAnswer site_answer(const DrillPort& port, uint16_t status) {
   constexpr uint16_t kClientError = 400, kServerError = 500;
   if (status == 0 || status >= kServerError) return PortAnswer::kClosed;

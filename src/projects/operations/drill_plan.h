@@ -14,6 +14,9 @@ namespace kith {
 /// Once the ports were tried. Many projects publish a port that they do not use, but not only such.
 [[nodiscard]] Status check_drill_ports(const Operation& drill, const ClusterView& view);
 
+/// Those of one project of a protected host. A proxy answers for all sites.
+[[nodiscard]] std::vector<DrillPort> ports_of_member(const Project& host, const std::string& name);
+
 /// How well a site has answered with that HTTP status. A proxy answers 404 for a lost route.
 [[nodiscard]] PortAnswer site_answer(const DrillPort& port, uint16_t status);
 

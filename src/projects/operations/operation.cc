@@ -4,7 +4,7 @@
 #include <array>
 
 #include "projects/operations/drill_record.h"
-#include "snapshots/restore_json.h"
+#include "projects/operations/update_json.h"
 
 namespace kith {
 
@@ -16,7 +16,7 @@ inline void from_json(const Json& in, Drill& drill) {
   if (!parsed) throw std::invalid_argument("its drill is damaged");
   drill = *parsed;
 }
-KITH_JSON_ENUM(Operation::Kind, kEject)
+KITH_JSON_ENUM(Operation::Kind, kUpdate)
 KITH_JSON_ENUM(Operation::State, kFailed)
 KITH_JSON_ENUM(MoveOrder::Loss, kAccepted)
 KITH_JSON(MoveOrder, to, to_name, data_only, sets_home, leaves, loss, slot, transfer, brought)
@@ -27,7 +27,7 @@ KITH_JSON(ClusterObject, kind, name)
 KITH_JSON(WayBack, pid, checked, takes_over, new_setting, containers, networks, created, stopped)
 KITH_JSON(Operation, project, kind, of_host, id, owner, owner_name, boot, state, step, doing,
           started, written, patience, within, services, error, notes, drill, move, restore,
-          way_back)
+          way_back, update)
 
 namespace {
 
@@ -44,15 +44,17 @@ Subject Operation::subject() const {
 }
 
 std::string Operation::title() const {
-  constexpr std::array kNouns = {"drill",      "move",       "restore",
-                                 "deployment", "protection", "ejection"};
+  constexpr std::array kNouns = {"drill",      "move",     "restore", "deployment",
+                                 "protection", "ejection", "update"};
   const bool adopts = kind == Kind::kProtect && way_back.takes_over;
+  const std::string& member = kind == Kind::kUpdate ? update.member : restore.record.member;
   return std::string("the ") + (adopts ? "adoption" : kNouns.at(static_cast<size_t>(kind))) +
-         " of " + (restore.record.member.empty() ? subject().text() : restore.record.member);
+         " of " + (member.empty() ? subject().text() : member);
 }
 
 std::string Operation::record_name() const {
-  return kOperationAction + project + "/" + std::string(to_string(kind));
+  return kOperationAction + project + "/" + std::string(to_string(kind)) +
+         (kind == Kind::kUpdate ? "-" + update.member : "");
 }
 
 void Operation::add_error(const std::string& text) {
@@ -68,7 +70,8 @@ void Operation::add_note(const std::string& text) {
 }
 
 std::string_view to_string(Operation::Kind kind) {
-  constexpr std::array kWords = {"drill", "move", "restore", "deploy", "protect", "eject"};
+  constexpr std::array kWords = {"drill",   "move",  "restore", "deploy",
+                                 "protect", "eject", "update"};
   return kWords.at(static_cast<size_t>(kind));
 }
 
@@ -89,6 +92,7 @@ std::string to_json(const Operation& operation) {
   if (operation.move.loss == MoveOrder::Loss::kUnstated) out["move"].erase("loss");
   if (operation.move.to.none()) out.erase("move");
   if (!operation.by_command()) out.erase("way_back");
+  if (operation.kind != Operation::Kind::kUpdate) out.erase("update");
   return dump_sorted(out);
 }
 

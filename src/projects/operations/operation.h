@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "projects/operations/drill.h"
+#include "projects/operations/update.h"
 #include "snapshots/restore_record.h"
 
 namespace kith {
@@ -93,9 +94,9 @@ struct WayBack {
 };
 
 struct Operation {
-  /// The agent performs the first three. The others are the work of a command, which the agent
-  /// finishes or undoes.
-  enum class Kind : uint8_t { kDrill, kMove, kRestore, kDeploy, kProtect, kEject };
+  /// A deploy, protect or eject is the work of a command, which the agent finishes or undoes. The
+  /// agent performs the others.
+  enum class Kind : uint8_t { kDrill, kMove, kRestore, kDeploy, kProtect, kEject, kUpdate };
   enum class State : uint8_t {
     kRunning,
     kUndoing,
@@ -126,17 +127,20 @@ struct Operation {
   MoveOrder move = {};  ///< also of a restore, whose standby has to take over first
   RestoreOrder restore = {};
   WayBack way_back = {};
+  UpdateOrder update = {};
   bool operator==(const Operation&) const = default;
 
   [[nodiscard]] bool active() const { return state <= State::kUndoing; }
-  [[nodiscard]] bool by_command() const { return kind >= Kind::kDeploy; }
+  [[nodiscard]] bool by_command() const { return kind >= Kind::kDeploy && kind <= Kind::kEject; }
+  /// An update whose new version has run, and was taken back.
+  [[nodiscard]] bool rolled_back() const { return state == State::kUndone && update.point != 0; }
   /// Its command is still at work, as far as the record knows.
   [[nodiscard]] bool attached() const;
   /// Its project, also if it restores only one member of that.
   [[nodiscard]] Subject subject() const;
   /// `the drill of blog`
   [[nodiscard]] std::string title() const;
-  /// Of its action record. A host has one for each project and kind.
+  /// Of its action record. A host has one for each project and kind, and for each updated member.
   [[nodiscard]] std::string record_name() const;
   void add_error(const std::string& text);
   /// Each once, and up to kMaxOperationNotes.
@@ -155,7 +159,7 @@ enum class OperationSignal : uint8_t {
   kCancel,  ///< `kith operation cancel`
 };
 
-/// `drill`, `move`, `restore`, `deploy`, `protect`, `eject`
+/// `drill`, `move`, `restore`, `deploy`, `protect`, `eject`, `update`
 [[nodiscard]] std::string_view to_string(Operation::Kind kind);
 /// `running`, `undoing`, `finished`, `undone`, `interrupted`, `failed`
 [[nodiscard]] std::string_view to_string(Operation::State state);

@@ -15,7 +15,7 @@ std::string subject_of(const Operation& operation) {
 /// warning of its own. An unfinished restore has one too.
 bool still_harms(const Operation& failed,
                  const std::function<std::vector<ServiceHealth>()>& health) {
-  if (failed.by_command()) return true;
+  if (failed.by_command() || failed.kind == Operation::Kind::kUpdate) return true;
   if (failed.kind == Operation::Kind::kRestore)
     return failed.restore.record.phase == RestoreRecord::Phase::kOver;
   return std::ranges::any_of(health(), [&](const ServiceHealth& service) {
@@ -33,6 +33,20 @@ std::string repair_of(const Operation& failed) {
     return "In its folder on " + failed.owner_name +
            ", run the command again. If it runs as you want it to, run " + dismiss;
   return "Once it runs again, " + dismiss + " ends this fault";
+}
+
+constexpr int64_t kUndoneUpdateShowsMs = 24 * 3'600'000;
+
+Symptom undone_update(const Operation& update) {
+  const UpdateOrder& order = update.update;
+  return {.code = "update_undone",
+          .subject = order.member,
+          .text = subject_of(update) +
+                  " was undone, and the old version runs again. `kith operation cancel -p " +
+                  update.subject().name + "` ends this fault",
+          .output = update.error + (order.log.empty() ? "" : ". " + order.log),
+          .project = order.member,
+          .urgency = Urgency::kAtOnce};
 }
 
 Symptom left_restore(const RestoreRecord& record) {
@@ -87,6 +101,9 @@ std::vector<Symptom> operation_symptoms(const Operations& operations,
                              one.subject().name + "`",
                      .host = one.owner_name,
                      .project = one.project});
+    if (one.rolled_back() && operations.now.ms - one.written.ms < kUndoneUpdateShowsMs &&
+        operations.last_update(one.project, one.update.member) == &one)
+      out.push_back(undone_update(one));
     if (one.state == Operation::State::kFailed && still_harms(one, health))
       out.push_back(
           {.code = "operation_failed",

@@ -13,7 +13,7 @@ namespace {
 
 enum class Overlap : uint8_t { kAllowed, kRefused, kReplaces };
 
-/// What is there already. The first six are operations, in the order of their kinds.
+/// What is there already. The first seven are operations, in the order of their kinds.
 enum class Present : uint8_t {
   kDrill,
   kMove,
@@ -21,6 +21,8 @@ enum class Present : uint8_t {
   kDeploy,
   kProtect,
   kEject,
+  kUpdate,
+  kUpdateUndoes,   ///< it restores its point
   kRestoreHolds,   ///< its data may not match its images
   kRestoreChecks,  ///< data and images are back
   kLeftDownload,   ///< a restore that no agent performs
@@ -33,19 +35,21 @@ Overlap rule_for(Present present, Activity activity) {
   constexpr Overlap kNo = Overlap::kRefused;
   constexpr Overlap kEnds = Overlap::kReplaces;
   // clang-format off
-  constexpr std::array<std::array<Overlap, 8>, 11> kTable = {{
-      // drill move   restore deploy protect eject start snapshot
-      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kDrill
-      {  kNo,  kEnds, kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kMove
-      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kNo},   // kRestore
-      {  kYes, kYes,  kNo,    kEnds, kEnds,  kNo,  kYes, kYes},  // kDeploy
-      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kYes},  // kProtect
-      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kYes, kYes},  // kEject
-      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,  kNo},   // kRestoreHolds
-      {  kNo,  kYes,  kNo,    kYes,  kYes,   kNo,  kYes, kYes},  // kRestoreChecks
-      {  kYes, kYes,  kYes,   kYes,  kYes,   kYes, kYes, kNo},   // kLeftDownload
-      {  kNo,  kYes,  kYes,   kNo,   kNo,    kNo,  kNo,  kNo},   // kLeftHold
-      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kYes, kYes},  // kUnreadable
+  constexpr std::array<std::array<Overlap, 9>, 13> kTable = {{
+      // drill move   restore deploy protect eject update start snapshot
+      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kNo,   kYes, kYes},  // kDrill
+      {  kNo,  kEnds, kNo,    kYes,  kNo,    kNo,  kNo,   kYes, kYes},  // kMove
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,   kYes, kNo},   // kRestore
+      {  kYes, kYes,  kNo,    kEnds, kEnds,  kNo,  kNo,   kYes, kYes},  // kDeploy
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,   kYes, kYes},  // kProtect
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,   kYes, kYes},  // kEject
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,   kYes, kYes},  // kUpdate
+      {  kNo,  kNo,   kYes,   kNo,   kNo,    kNo,  kNo,   kYes, kYes},  // kUpdateUndoes
+      {  kNo,  kNo,   kNo,    kNo,   kNo,    kNo,  kNo,   kNo,  kNo},   // kRestoreHolds
+      {  kNo,  kYes,  kNo,    kYes,  kYes,   kNo,  kNo,   kYes, kYes},  // kRestoreChecks
+      {  kYes, kYes,  kYes,   kYes,  kYes,   kYes, kYes,  kYes, kNo},   // kLeftDownload
+      {  kNo,  kYes,  kYes,   kNo,   kNo,    kNo,  kNo,   kNo,  kNo},   // kLeftHold
+      {  kNo,  kNo,   kNo,    kYes,  kNo,    kNo,  kNo,   kYes, kYes},  // kUnreadable
   }};
   // clang-format on
   return kTable.at(static_cast<size_t>(present)).at(static_cast<size_t>(activity));
@@ -58,6 +62,8 @@ Overlap rule_for(const Operation& present, Activity activity) {
     if (restore.record.phase == RestoreRecord::Phase::kStarting)
       return rule_for(Present::kRestoreChecks, activity);
   }
+  if (present.kind == Operation::Kind::kUpdate && present.state == Operation::State::kUndoing)
+    return rule_for(Present::kUpdateUndoes, activity);
   return rule_for(static_cast<Present>(present.kind), activity);
 }
 
@@ -67,6 +73,12 @@ bool knows_step(const Operation& one) {
   const op::Plan plan = op::plan_of(one);
   return std::ranges::count(one.state == Operation::State::kUndoing ? plan.undo : plan.steps,
                             one.step, &op::PlannedStep::name) != 0;
+}
+
+bool makes_obsolete(const Operation& begun, const Operation& failed) {
+  if (failed.kind != Operation::Kind::kUpdate) return begun.by_command() || !failed.by_command();
+  return failed.update.member == begun.update.member ||
+         failed.update.member == begun.restore.record.member;
 }
 
 std::string in_the_way(const Operation& one) {
@@ -122,6 +134,16 @@ const Operation* Operations::latest(const std::string& project) const {
   return found;
 }
 
+const Operation* Operations::last_update(const std::string& project,
+                                         const std::string& member) const {
+  const Operation* found = nullptr;
+  for (const Operation& one : all)
+    if (one.kind == Operation::Kind::kUpdate && one.project == project &&
+        one.update.member == member)
+      found = &one;
+  return found;
+}
+
 Status Operations::check(Activity activity, const std::string& project,
                          const std::string& within) const {
   const auto meant = [&](const std::string& name) { return project.empty() || name == project; };
@@ -152,7 +174,7 @@ std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
   std::vector<Operation> out;
   for (const Operation& one : all)
     if (one.project == begun.project && one.id != begun.within &&
-        ((one.state == Operation::State::kFailed && (begun.by_command() || !one.by_command())) ||
+        ((one.state == Operation::State::kFailed && makes_obsolete(begun, one)) ||
          (one.active() && rule_for(one, activity_of(begun.kind)) != Overlap::kAllowed)))
       out.push_back(one);
   return out;

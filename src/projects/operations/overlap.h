@@ -21,6 +21,7 @@ enum class Activity : uint8_t {
   kDeploy,
   kProtect,
   kEject,
+  kUpdate,
   kStart,  ///< of a service, by any client
   kSnapshot,
 };
@@ -53,6 +54,10 @@ struct Operations {
   }
   /// The newest live one, or else the newest; null if there is none.
   [[nodiscard]] const Operation* latest(const std::string& project) const;
+
+  /// Of that project of a protected host; null if there is none.
+  [[nodiscard]] const Operation* last_update(const std::string& project,
+                                             const std::string& member) const;
 
   /// kConflict names what is in the way, and how to follow or end it. `project` empty: any.
   /// `within`: the ID of an operation that does not count.

@@ -4,6 +4,7 @@
 #include <cassert>
 #include <utility>
 
+#include "base/size_text.h"
 #include "snapshots/definitions.h"
 
 namespace kith::op {
@@ -92,6 +93,22 @@ Plan eject_plan() {
            {"await_ready", "waiting for its services", AwaitReady{true}}}};
 }
 
+Plan update_plan(const UpdateOrder& order) {
+  using enum UpdateWork::Job;
+  return {{{"pull", "pulling its images", Pull{}},
+           {"note_ports", "noting how it answers", NotePorts{}},
+           {"try_point", "asking its standby", TakePoint{false}},
+           {"stop", "stopping it", RunCompose{kStop}},
+           {"point", "taking a restore point", TakePoint{true}},
+           {"up", "starting the new version", RunCompose{kUp}},
+           {"watch", "watching the new version for " + span_text(order.watch), Watch{false}}},
+          "watch",
+          {{"examine", "reading its log", Examine{}},
+           {"restore", "bringing back its old data and images", RestorePoint{}},
+           {"start", "starting the old version", StartOld{}},
+           {"check", "checking the old version", Watch{true}}}};
+}
+
 Drill::Step drill_step_named(const std::string& name) {
   using enum Drill::Step;
   return name == "leaving"            ? kLeaving
@@ -151,6 +168,8 @@ Plan plan_of(const Operation& operation) {
       return protect_plan(operation.way_back);
     case Kind::kEject:
       return eject_plan();
+    case Kind::kUpdate:
+      return update_plan(operation.update);
     case Kind::kDeploy:
       break;
   }
@@ -195,6 +214,7 @@ Result<Operation> accept(Operation asked, const NodeId& owner, const std::string
   asked.owner = owner;
   asked.owner_name = owner_name;
   asked.started = asked.written = now;
+  if (!asked.update.taken_from.empty()) return asked;
   asked.state = asked.restore.abandons ? State::kUndoing : State::kRunning;
   asked.restore.begun = asked.restore.abandons;
   const Plan plan = plan_of(asked);

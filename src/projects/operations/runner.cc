@@ -67,6 +67,7 @@ Next Runner::decide(const Plan& plan, const Project& project, const ClusterView&
             signal_, resumed_,     stale_ == true};
   if (auto next = wanted_.kind == Operation::Kind::kDrill     ? guard_drill(turn)
                   : wanted_.kind == Operation::Kind::kRestore ? guard_restore(turn)
+                  : wanted_.kind == Operation::Kind::kUpdate  ? guard_update(turn)
                                                               : std::nullopt)
     return std::move(*next);
   return std::visit([&](const auto& one) { return op::advance(one, turn); }, step.step);

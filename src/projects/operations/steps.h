@@ -47,7 +47,7 @@ struct RequestMove {
 struct Ping {
   NodeId host;
 };
-/// Gives a PortAnswer as one digit.
+/// Gives a PortAnswer as one digit, and after that the HTTP status of a site.
 struct ProbePort {
   NodeId host;
   DrillPort port;
@@ -71,8 +71,31 @@ struct LocalWork {
   WayBack way_back;
 };
 
+/// On this host's Docker and Docker Compose.
+struct UpdateWork {
+  enum class Job : uint8_t {
+    kPull,  ///< gives PulledImages
+    kStop,
+    kUp,
+    kLook,      ///< gives a WatchedProject
+    kReadLog,   ///< the same, with the log of `container`
+    kRestore,   ///< begins the restore of UpdateOrder::point
+    kGiveBack,  ///< the old containers' tags, and starts them. Gives a note for the user.
+  };
+  Job job;
+  UpdateOrder order;
+  Duration patience;
+  std::string container = {};
+};
+/// Of the standby that has all that was written to the item's part before `written`. Gives a
+/// PointAnswer.
+struct RequestPoint {
+  StorageItem item;
+  Instant written;
+};
+
 using Action = std::variant<SetSpec, Remove, SetConfigLabels, HandOver, RequestMove, Ping,
-                            ProbePort, RestoreCall, LocalWork>;
+                            ProbePort, RestoreCall, LocalWork, UpdateWork, RequestPoint>;
 /// For a header that only passes an action on.
 struct Call {
   Action action;
@@ -188,9 +211,28 @@ struct OnThisHost {
   LocalWork::Job job;
 };
 
+// Of an update: steps_update.cc.
+
+struct Pull {};
+struct NotePorts {};
+struct TakePoint {
+  bool at_stop = false;  ///< otherwise it only proves that the standby keeps points
+};
+struct RunCompose {
+  UpdateWork::Job job;
+};
+struct Watch {
+  bool of_old = false;
+};
+/// Finds out whether the new version may have run.
+struct Examine {};
+struct RestorePoint {};
+struct StartOld {};
+
 using Step = std::variant<Stop, Start, AwaitReady, AwaitStandby, Move, CancelMove, SetHome, Leave,
                           Return, Check, DiscardEarlier, Download, SwapData, Prune, Define, Unstage,
-                          Command, Cover, RemoveObjects, OnThisHost>;
+                          Command, Cover, RemoveObjects, OnThisHost, Pull, NotePorts, TakePoint,
+                          RunCompose, Watch, Examine, RestorePoint, StartOld>;
 
 [[nodiscard]] Next advance(const Stop& step, Turn& turn);
 [[nodiscard]] Next advance(const Start& step, Turn& turn);
@@ -212,10 +254,19 @@ using Step = std::variant<Stop, Start, AwaitReady, AwaitStandby, Move, CancelMov
 [[nodiscard]] Next advance(const Cover& step, Turn& turn);
 [[nodiscard]] Next advance(const RemoveObjects& step, Turn& turn);
 [[nodiscard]] Next advance(const OnThisHost& step, Turn& turn);
+[[nodiscard]] Next advance(const Pull& step, Turn& turn);
+[[nodiscard]] Next advance(const NotePorts& step, Turn& turn);
+[[nodiscard]] Next advance(const TakePoint& step, Turn& turn);
+[[nodiscard]] Next advance(const RunCompose& step, Turn& turn);
+[[nodiscard]] Next advance(const Watch& step, Turn& turn);
+[[nodiscard]] Next advance(const Examine& step, Turn& turn);
+[[nodiscard]] Next advance(const RestorePoint& step, Turn& turn);
+[[nodiscard]] Next advance(const StartOld& step, Turn& turn);
 
 // What holds before each step of its kind. Nothing: the step decides.
 [[nodiscard]] std::optional<Next> guard_drill(Turn& turn);
 [[nodiscard]] std::optional<Next> guard_restore(Turn& turn);
+[[nodiscard]] std::optional<Next> guard_update(Turn& turn);
 
 /// For a step whose actions are edits. One that was refused is tried again after a pause, since it
 /// may have raced with another, until Operation::patience is over. Nothing: the step may act.

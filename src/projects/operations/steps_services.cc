@@ -249,6 +249,13 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
                             " has no standby until a second host with Docker joins");
     return Done{};
   }
+  const auto is_down = [&](const auto& standby) { return !turn.view.reaches(standby.first); };
+  if (const CopySet* set = turn.project.set; set != nullptr && !set->record.standbys.empty() &&
+                                             std::ranges::all_of(set->record.standbys, is_down) &&
+                                             status->state == ProjectState::kAtRisk) {
+    turn.operation.add_note("warning: " + status->subject().text() + " " + status->summary());
+    return Done{};
+  }
   // Such as the loss of the host that was the reason for the restore.
   if (status->state == ProjectState::kAtRisk && has_other_risk(*status, turn.project) &&
       turn.lasted(memory.failing_since) >= kStaysUpAfterFailure) {

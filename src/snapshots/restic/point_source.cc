@@ -38,14 +38,22 @@ void add_mounts(const ParsedDefinitions& definitions, std::vector<PartContents>&
             if (volume.name == tree.item.name)
               part.anonymous.push_back({volume.name, name, slot, target});
     }
-  for (const auto& [name, service] : definitions.services)
+  std::set<StorageItem> written;
+  for (const auto& [name, service] : definitions.services) {
     for (const MountSpec& mount : service.spec.mounts)
-      if (const StorageItem item{
-              mount.type == "bind" ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume,
-              mount.source};
-          !mount.read_only && !mount.source.empty() && !covers(items, item))
-        parts.front().left_out.push_back(item.text() +
-                                         ": it has no restore point, and stays as it is");
+      if (!mount.read_only && !mount.source.empty())
+        written.insert(
+            {mount.type == "bind" ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume,
+             mount.source});
+    const HostUnit& unit = unit_or_empty(service.spec);
+    for (const auto& [member, project] : unit.projects)
+      for (const StorageItem& item : project.items)
+        if (covers(items, unit.definition(member)) && project.waits_for(item)) written.insert(item);
+  }
+  for (const StorageItem& item : written)
+    if (!covers(items, item))
+      parts.front().left_out.push_back(item.text() +
+                                       ": it has no restore point, and stays as it is");
 }
 
 }  // namespace
@@ -94,7 +102,7 @@ std::vector<PointRef> points_of(const RestoreRecord& record) {
 
 Result<std::string> source_text_of(const Cluster& cluster, const RestoreRecord& record,
                                    const std::vector<PointAnswer>& answers) {
-  auto fields = open_fields(cluster, answers.front().note.sealed);
+  auto fields = open_fields(cluster, answers.front().note.encrypted);
   if (!fields)
     return fail("the restore point cannot be read, because the cluster's key has changed since");
   std::string text = std::move((*fields)[kDefinitionsFile]);

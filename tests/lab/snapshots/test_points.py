@@ -10,7 +10,7 @@ import tellers
 import versions
 from cases import case
 from commit_rig import LAB, NEEDS, Rig
-from homelab import Homelab, service, site, starts
+from homelab import Homelab, items, service, site, starts
 from polling import wait_for
 from tellers import first_key
 
@@ -106,8 +106,11 @@ def they_undo_a_mistake_after_a_failover_and_after_the_way_home(lab):
     home.inside("shop", "head -c 1000000 /dev/urandom >/rows/table")
     home.run(second, f"kith snapshot restore shop --at {then} --path shop_rows/table --into old")
     assert home.run(second, "md5sum old/table").split()[0] in good
+    assert "warning" in home.restore(f"--at {then}") and home.state() == good
+    home.damage()
     home.boot(first)
     home.wait_protected(second)
+    assert "Its restore points reach from 20" in home.refused(second, "kith snapshot restore shop --at 3d --dry-run")
     home.restore(f"--at {then}")
     assert home.state() == good
 
@@ -118,6 +121,32 @@ def they_undo_a_mistake_after_a_failover_and_after_the_way_home(lab):
     home.wait_protected(first)
     home.restore(f"--at {then}")
     assert home.state() == good
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, disk_mb=1900, seconds=900)
+def points_outlive_a_deleted_volume_and_a_large_deletion(lab):
+    home = Shop(lab)
+    good, then = home.state(), moment(home, "shop")
+    for comes_back in (False, True):
+        home.compose("shop", "down -v")
+        wait_for(lambda: "shop_rows" not in items(home.primary, "shop"), 60, "the volume is no longer listed", every=0.5)
+        if comes_back:
+            home.compose("shop", "up -d")
+            wait_for(lambda: "shop_rows" in items(home.primary, "shop"), 60, "the volume is listed", every=0.5)
+        moment(home, "shop")
+        home.restore(f"--at {then}")
+        assert home.state() == good
+
+    home.up("pics", {"app": site(8003)})
+    home.wait_protected(home.primary, "pics")
+    home.inside("pics", "mkdir /data/up; head -c 220000000 /dev/urandom >/data/up/film")
+    then = moment(home, "pics")
+    home.inside("pics", "rm -r /data/up")
+    moment(home, "pics")
+    moment(home, "pics")
+    home.run(home.primary, f"cd pics; kith snapshot restore pics --yes --at {then} --path ./data/up")
+    assert home.inside("pics", "wc -c </data/up/film") == "220000000"
+    assert "is gone, or is no restore point" in home.refused(home.primary, "kith snapshot restore pics point-9999999999999")
 
 
 @case(needs=(versions.compose,), agents=False, witness=True, seconds=600)

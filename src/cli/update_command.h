@@ -1,0 +1,24 @@
+#pragma once
+
+// `kith update`: docs/guides/undo.md.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "cli/commands.h"
+
+namespace kith {
+
+struct UpdateChoice {
+  bool all = false;
+  uint32_t watch_s = 120;
+  uint32_t timeout_s = 300;
+};
+
+/// Of the named projects, services and protected hosts, or of all. It changes nothing.
+int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format);
+int update_projects(const AgentClient& agent, const std::vector<std::string>& names,
+                    const UpdateChoice& choice);
+
+}  // namespace kith

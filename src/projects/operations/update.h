@@ -1,0 +1,66 @@
+#pragma once
+
+// What an update is to do, and what it has found: src/projects/README.md.
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "projects/operations/drill.h"
+
+namespace kith {
+
+constexpr size_t kMaxUpdateLog = 1500;  ///< bytes
+
+/// Of a pull.
+struct PulledImages {
+  std::map<std::string, int> replicas = {};       ///< the services that run
+  std::set<std::string> ailing = {};              ///< those that were failing already
+  std::set<std::string> old_images = {};          ///< the IDs of all its containers' images
+  std::map<std::string, std::string> newer = {};  ///< by tag, the ID that no container has
+  bool operator==(const PulledImages&) const = default;
+};
+
+struct UpdateOrder {
+  std::string member = {};          ///< a project of the protected host
+  std::set<std::string> tags = {};  ///< that a registry has
+  std::string home = {};            ///< the user's, for Compose
+  std::string docker_config = {};   ///< the folder with the user's logins
+  Duration watch = std::chrono::minutes(2);
+  bool retries = false;                 ///< also an image that has failed
+  std::set<std::string> rejected = {};  ///< the IDs of those
+  std::vector<DrillPort> ports = {};
+  // Progress:
+  PulledImages pulled = {};
+  bool stopped = false;
+  int64_t point = 0;  ///< that was taken at the stop. From then on the new version may have run.
+  WallTime started = {};        ///< the new version
+  bool migrated = false;        ///< the undo has to restore the point
+  std::string taken_from = {};  ///< the host that was the primary before
+  std::string log = {};         ///< the last lines of the container that has failed
+  bool operator==(const UpdateOrder&) const = default;
+};
+
+/// One container of the project, as Docker shows it now.
+struct WatchedContainer {
+  std::string name = {};
+  std::string service = {};
+  std::string image = {};  ///< its ID
+  bool runs = false;
+  bool restarting = false;
+  std::string health = {};  ///< Docker's word
+  int exit_code = 0;
+  int restarts = 0;
+  int64_t started_ms = 0;
+};
+
+struct WatchedProject {
+  std::vector<WatchedContainer> containers = {};
+  std::string stopped =
+      {};                ///< one that somebody has stopped or restarted since UpdateOrder::started
+  std::string log = {};  ///< only if asked for
+};
+
+}  // namespace kith

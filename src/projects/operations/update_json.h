@@ -1,0 +1,19 @@
+#pragma once
+
+// Heavy: for .cc files only.
+
+#include "projects/operations/update.h"
+#include "snapshots/restore_json.h"
+
+namespace kith {
+
+KITH_JSON_ENUM(PortAnswer, kServes)
+KITH_JSON(DrillPort, address, number, before, site, status)
+KITH_JSON(PulledImages, replicas, ailing, old_images, newer)
+KITH_JSON(UpdateOrder, member, tags, home, docker_config, watch, retries, rejected, ports, pulled,
+          stopped, point, started, migrated, taken_from, log)
+KITH_JSON(WatchedContainer, name, service, image, runs, restarting, health, exit_code, restarts,
+          started_ms)
+KITH_JSON(WatchedProject, containers, stopped, log)
+
+}  // namespace kith

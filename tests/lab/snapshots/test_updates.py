@@ -1,0 +1,155 @@
+"""Updates that undo themselves, with a real registry: docs/guides/updates.md."""
+
+import versions
+from cases import case
+from homelab import Homelab, service, site, starts
+from lab import image_tar
+from polling import wait_for
+from registry import AT, Registry
+
+APP = f"{AT}/shop:latest"
+# Each image migrates the data to its own version. One that finds newer data refuses it.
+PROGRAM = """trap 'echo "stop of $$VERSION" >>/rows/log; exit 0' TERM
+[ "$$(cat /rows/schema || echo 0)" -le $$VERSION ] || { echo "old image on new data" | tee /data/index.html; sleep 3600; }
+echo $$VERSION >/rows/schema; echo "version $$VERSION" >/data/index.html
+[ "$$FAULT" != crash ] || { echo "no column 'price'" >&2; exit 3; }
+httpd -p $${PORT:-8001} -h /data
+[ "$$FAULT" != late ] || { sleep 18; echo "out of patience"; exit 4; }"""
+
+
+class Shop(Homelab):
+    def __init__(self, lab, **app):
+        super().__init__(lab)
+        self.registry = Registry(lab, public=True)
+        self.publish(1)
+        self.write("shop/.env", "GREETING='costs 5 $'\n")
+        self.run(self.primary, "docker network create web")
+        app = {"ports": ["8001:8001"], "environment": {"GREETING": "${GREETING}"}, **app}
+        self.up("shop", {"db": service(), "idle": service(),
+                         "app": service(PROGRAM, image=APP, depends_on=["db"], volumes=["./data:/data", "rows:/rows"], **app)},
+                volumes={"rows": {}}, networks={"default": {"name": "web", "external": True}})
+        self.compose("shop", "stop idle")
+        self.up("wiki", {"app": site(8002)})
+
+    def protect_all(self):
+        wait_for(lambda: self.run(self.primary, "kith protect --all --dry-run"), 60, "the plan passes", every=1)
+        self.protect("--stay")
+        self.wait_protected(self.primary)
+
+    def publish(self, version, *settings):
+        """Only the registry has it."""
+        host = self.standby
+        host.import_image(image_tar(), APP, [f"ENV {one}" for one in (f"VERSION={version}", *settings)])
+        wait_for(lambda: host.docker("push", APP), 30, "the push", every=0.2)
+        host.docker("rmi", APP)
+
+    def inside(self, command):
+        return self.run(self.primary, f"docker exec shop-app-1 sh -c '{command}'").strip()
+
+    def update(self):
+        ours = [one for one in self.primary.kith.get("/kith/v1/operations") if one["kind"] == "update"]
+        return ours[-1]
+
+    def begin(self):
+        self.primary.kith.call("POST", f"/kith/v1/projects/update?name=shop&retry=1&watch=40&timeout=60&home={self.primary.dir}/home")
+
+    def faults(self):
+        return [symptom for one in self.primary.kith.get("/kith/v1/faults") for symptom in one["symptoms"]
+                if symptom["code"] == "update_undone"]
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
+def a_failing_image_gives_way_to_the_old_one_with_every_row(lab):
+    home = Shop(lab)
+    home.protect_all()
+    before = starts(home.primary)
+    assert "shop is up to date" in home.run(home.standby, "kith update shop")
+    assert starts(home.primary) == before
+
+    for stops, (fault, why, log) in enumerate((("crash", "shop-app-1", "no column 'price'"), ("late", "shop-app-1", "out of patience")), 1):
+        home.inside(f"echo row {stops} >>/rows/log")
+        home.publish(2, f"FAULT={fault}")
+        said = home.refused(home.primary, "kith update shop --watch 40 --timeout 30")
+        assert "was undone" in said and why in said and log in said and "kith volume export" in said, said
+        assert home.get(8001).strip() == "version 1"
+        assert home.inside("cat /rows/log").splitlines() == [line for n in range(1, stops + 1) for line in (f"row {n}", "stop of 1")]
+        (fault,) = home.faults()
+        assert log in fault["output"], fault
+        home.wait_protected(home.primary)
+
+    running = starts(home.primary)
+    assert "left alone" in home.run(home.primary, "kith update wiki")
+    assert "has failed before" in home.refused(home.primary, "kith update --all")
+    home.compose("shop", "up -d app")
+    assert starts(home.primary) == running and running["wiki-app-1"] == before["wiki-app-1"]
+
+    home.publish(3)
+    said = home.run(home.standby, "kith update --all --watch 5")
+    assert f"shop runs the new {APP}" in said and home.get(8001).strip() == "version 3" and not home.faults(), said
+    assert home.run(home.primary, "docker ps -q --filter name=shop-idle") == ""
+    home.run(home.primary, said.split("`")[1] + " --yes")
+    assert home.run(home.primary, "cat shop/data/index.html").strip() == "version 1"
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, seconds=600)
+def an_update_that_fails_only_behind_the_proxy_is_undone(lab):
+    home = Shop(lab, ports=[], labels={"traefik.http.routers.shop.rule": "Host(`shop.test`)"})
+    home.up("proxy", {"app": service("nc -ll -p 80 -e nc shop-app-1 8001 &", ports=["80:80"])},
+            networks={"default": {"name": "web", "external": True}})
+    home.protect_all()
+    home.wait_page(80, "version 1")
+    home.publish(2, "PORT=9000")
+    said = home.refused(home.primary, "kith update shop --timeout 15")
+    assert "shop.test does not answer as before" in said and home.get(80).strip() == "version 1", said
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, seconds=600)
+def an_update_that_could_not_be_undone_changes_nothing(lab):
+    home = Shop(lab)
+    home.run(home.primary, "cd shop; GREETING=secret docker compose up -d app")
+    home.protect_all()
+    home.publish(2)
+
+    def refusal(command="kith update shop"):
+        def state():
+            return starts(home.primary), home.primary.docker("images", "-q", APP)
+
+        before = state()
+        said = home.refused(home.primary, command)
+        assert state() == before, said
+        return said
+
+    said = refusal()
+    assert "variable GREETING" in said and "secret" not in said, said
+    home.compose("shop", "up -d app")
+    assert "name a project" in refusal("kith update") and "from 1 to" in refusal("kith update shop --watch 0")
+    home.primary.run("nft", "table inet down { chain out { type filter hook output priority 0; tcp dport 5000 reject with tcp reset; }; }")
+    assert AT in refusal()
+    home.primary.run("nft", "delete table inet down")
+    home.standby.stop_agent()
+    wait_for(lambda: "no standby" in refusal(), 60, "the standby is missed", every=1)
+    home.standby.start_agent(volumes={"points_percent": 0})
+    home.wait_protected(home.primary)
+    assert "volumes.points_percent" in refusal()
+
+
+@case(needs=(versions.compose,), agents=False, witness=True, disk_mb=4000, seconds=1500)
+def the_old_version_returns_after_a_power_cut_at_each_step(lab):
+    home = Shop(lab)
+    home.protect_all()
+    home.publish(2, "FAULT=late")
+    for number, step in enumerate(("watch", "point", "up", "restore", "start")):
+        first, second = home.primary, home.standby
+        wait_for(lambda: first.kith.get("/kith/v1/hosts")[0]["protection"] == "protected", 120, "the failover is automatic", every=1)  # noqa: B023
+        home.inside(f"echo row {number} >>/rows/log")
+        home.wait_protected(first)
+        home.begin()
+        wait_for(lambda: home.update()["step"] == step or home.update()["state"] == "undone", 120, step, every=0.02)  # noqa: B023
+        home.cut_power(first)
+        home.primary, home.standby = second, first
+        wait_for(lambda: home.update()["state"] == "undone", 180, f"the update is undone after a cut at {step}", every=0.5)
+        home.wait_page(8001, "version 1")
+        assert f"row {number}" in home.inside("cat /rows/log") and home.inside("cat /rows/schema") == "1", step
+        home.boot(first)
+        home.registry.serve(first)
+        home.wait_protected(second, timeout=180)
