@@ -435,7 +435,10 @@ void Recorder::note_waiting(const Sight& sight) {
     // Else it may be this host that is cut off.
     if (!taken_over && (!has_majority(sight) || sight.hosts.at(home).keeps_leases)) continue;
     Account* account = while_down(home);
-    if (account == nullptr && taken_over)
+    // This host may have stopped before it saw the end of an earlier absence.
+    if (account == nullptr ? taken_over
+                           : !account->outages.contains(key) &&
+                                 had_outage(incidents_, *account, key, wait.outage.began))
       account = &open(home, Cause::kHostDown, silent_.at(home), sight);
     if (account == nullptr || account->outages.size() >= kMaxOutages) continue;
     wait.outage.began = std::max(wait.outage.began, account->began);

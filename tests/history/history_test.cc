@@ -193,6 +193,29 @@ TEST_CASE("history: a loss that is told again after a boot stays with its own ou
   CHECK(all[1]["outages"][0]["loss"] == "at_most");
 }
 
+TEST_CASE("history: a second absence does not replace one whose end nobody has recorded") {
+  Hosts hosts(3);
+  hosts.give_data();
+  hosts.power_off(0);
+  hosts.run(4);
+  hosts.promote("web", 1, 0, WriteLoss::at_most(800)).at = hosts.now;
+  hosts.run(1);
+  hosts.start("web", 1);
+  hosts.run(5);
+  // Meanwhile the first host was back, has run it, and has failed again.
+  hosts.workloads["web"].runs.clear();
+  hosts.workloads["web"].home = id_of(0);
+  hosts.all[1].losses.clear();
+  hosts.restart(1);
+  hosts.restart(2);
+  hosts.run(30);
+  const Json all = hosts.history();
+  REQUIRE_MESSAGE(all.size() == 2, all.dump());
+  CHECK(all[0]["outages"][0]["down_ms"].is_null());
+  CHECK(all[1]["outages"][0]["down_ms"].is_number());
+  CHECK(all[1]["outages"][0]["loss"] == "at_most");
+}
+
 TEST_CASE("history: an open incident goes on after all agents restart, without any one witness") {
   for (const size_t lost : {1U, 2U}) {
     Hosts hosts(3);
