@@ -306,7 +306,8 @@ class ProjectReader {
     const bool lost =
         kind == PathKind::kMissing &&
         (container.wanted || !is_deleted(before_.items.contains(rest) ? rest.name : known.name)) &&
-        (has_it(placed_) || (!writes && has_it(around_.absent)));
+        (has_it(placed_) || (!writes && has_it(around_.absent)) ||
+         (writes && container.wanted && has_it(outermost(listed_.items))));
     for (const StorageItem& outer : before_.items)
       if (lost && lies_in(known, outer)) copy(outer);  // the owner may have renamed that
     if (lost && place != item) now_.links[item.name] = place.name;

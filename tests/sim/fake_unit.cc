@@ -80,7 +80,11 @@ void FakeUnit::replace_missing_data() {
   if (!at || host(*at).set() == nullptr) return;
   for (const PartFate& part : host(*at).set()->fates)
     for (const StorageItem& item : part.items) {
-      if (part.state != PartFate::State::kHeld || copiers_.disk(*at).lacks_disk_of(item)) continue;
+      // Before its first copy has ended, the part shows as that, with the same error.
+      const bool is_held = part.state == PartFate::State::kHeld ||
+                           (part.state == PartFate::State::kFirstCopy && !part.why.empty() &&
+                            copiers_.disk(*at).in_place(item) == nullptr);
+      if (!is_held || copiers_.disk(*at).lacks_disk_of(item)) continue;
       for (const std::string& project : part.users()) {
         Wish& wish = wishes_.at(project);
         // After `down -v`, the project has got another anonymous volume.

@@ -790,6 +790,22 @@ Checker::Counts judged_in(RunShape shape, uint64_t seeds) {
   return judged;
 }
 
+TEST_CASE("fates: a new project is kept as it ran, if its data goes before its first record") {
+  use_fake_crypto();
+  RunShape shape;
+  shape.hosts = kHostsOfALife;
+  shape.kinds = {FaultKind::kLife};
+  shape.steps = 60;
+  // In the first it reads a folder that is left, and in the second it loses its disk.
+  for (const uint64_t seed : {95079U, 95274U}) {
+    shape.seed = seed;
+    INFO(command_line(shape));
+    World world(shape.seed, shape.hosts);
+    (void)play_life(world, shape);
+    sound(world);
+  }
+}
+
 TEST_CASE("fates: a unit of 0.4.0 gets its anchor, also if its primary is lost before that") {
   use_fake_crypto();
   World world{1, kHostsOfALife};
