@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <csignal>
-#include <regex>
 #include <thread>
 
 #include "base/json.h"
@@ -52,34 +51,13 @@ struct OwnContainer {
   }
 };
 
-/// What Compose would give the container, and it lacks. Empty if there is nothing.
-std::string compose_difference(const Json& config, const OwnContainer& one) {
-  static const std::regex kEscaped(R"(\$\$)");
-  const auto plain = [](const Json& text) {
-    return std::regex_replace(text_of(&text), kEscaped, "$$");
-  };
-  const Json& service = field(config, {"services", one.read.service.c_str()});
-  if (service.is_null()) return "service";
-  if (service.contains("image") && ImageName::parse(plain(service["image"])).tagged() !=
-                                       ImageName::parse(one.read.image.name).tagged())
-    return "image";
-  const std::vector<std::string> has = strings_in(field(one.shown, {"Config", "Env"}));
-  for (const auto& wanted : field(service, {"environment"}).items())
-    if (wanted.value().is_string() &&
-        std::ranges::count(has, wanted.key() + "=" + plain(wanted.value())) == 0)
-      return "variable " + wanted.key();
-  for (const Json& wanted : field(service, {"volumes"})) {
-    const std::string source = plain(field(wanted, {"source"}));
-    const bool binds = text_at(wanted, "type") == "bind";
-    const std::string name =
-        binds ? clean_path(source) : text_at(field(config, {"volumes", source.c_str()}), "name");
-    const auto is_it = [&](const Json& mount) {
-      return (binds ? clean_path(text_at(mount, "Source")) : text_at(mount, "Name")) == name;
-    };
-    if (!name.empty() && std::ranges::none_of(field(one.shown, {"Mounts"}), is_it))
-      return "mount " + text_at(wanted, "target");
-  }
-  return {};
+/// Compose hashes a service after it has replaced the services whose namespaces it joins.
+void name_partners(Json& config, const std::vector<OwnContainer>& containers) {
+  for (Json& service : config["services"])
+    for (const char* key : {"network_mode", "ipc", "pid"})
+      for (const OwnContainer& one : containers)
+        if (text_at(service, key) == "service:" + one.read.service)
+          service[key] = "container:" + one.read.id;
 }
 
 class UpdateJob {
@@ -100,7 +78,7 @@ class UpdateJob {
     if (containers_.empty()) return fail(order_.member + " has no containers of Docker Compose");
     if (work_.job == kPull) return pull();
     if (work_.job == kGiveBack) return give_back();
-    return work_.job == kStop ? compose({"stop"}, kToPullImages) : up();
+    return work_.job == kStop ? compose({"--profile=*", "stop"}, kToPullImages) : up();
   }
 
  private:
@@ -125,13 +103,15 @@ class UpdateJob {
       if (!read) return fail(read.error());
       if (read->kind == protected_host::Inspected::Kind::kCompose)
         containers_.push_back({Json::parse(*text, nullptr, false), *read});
+      else if (read->active())
+        one_off_ = read->name;
     }
     return {};
   }
 
   static Result<std::string> checked(const std::string& what, const std::vector<std::string>& words,
-                                     Duration limit) {
-    const auto end = run_command(words, {}, std::chrono::ceil<std::chrono::seconds>(limit));
+                                     Duration limit, const std::string& input = {}) {
+    const auto end = run_command(words, input, std::chrono::ceil<std::chrono::seconds>(limit));
     if (end && end->status == 0) return end->output;
     return fail("`" + what + "` has failed: " +
                 (end ? end_of(end->errors, kMaxQuotedError) : end.error().message));
@@ -147,22 +127,23 @@ class UpdateJob {
     return out;
   }
 
-  /// With the files of the owner's last `docker compose up`.
-  [[nodiscard]] Result<std::string> compose(const std::vector<std::string>& verb,
-                                            Duration limit) const {
+  /// With the files of the owner's last `docker compose up`, or with the text of another.
+  [[nodiscard]] Result<std::string> compose(const std::vector<std::string>& verb, Duration limit,
+                                            const std::string& text = {}) const {
     const OwnContainer& newest = containers_.front();
     std::vector<std::string> words = docker();
     words.insert(words.end(),
                  {"compose", "--ansi=never", "--progress=quiet", "--project-name=" + order_.member,
                   "--project-directory=" + newest.read.folder});
     const std::string env_files = "," + newest.label("project.environment_file") + ",";
-    for (const std::string& file : newest.read.compose_files)
+    for (const std::string& file :
+         text.empty() ? newest.read.compose_files : std::vector<std::string>{"-"})
       words.push_back(
           (env_files.find("," + file + ",") == std::string::npos ? "--file=" : "--env-file=") +
           file);
     words.insert(words.end(), verb.begin(), verb.end());
     const std::string& name = verb.front().starts_with('-') ? verb.at(1) : verb.front();
-    return checked("docker compose " + name, words, limit);
+    return checked("docker compose " + name, words, limit, text);
   }
 
   [[nodiscard]] std::string image_of(const std::string& tag) const {
@@ -178,58 +159,87 @@ class UpdateJob {
     return done ? Status{} : fail(done.error());
   }
 
-  /// A variable that only the owner's shell had would otherwise be empty in the new containers.
-  Result<Json> read_config() const {
+  /// Those that run, and all that they depend on. `docker compose up` starts these.
+  [[nodiscard]] std::vector<const OwnContainer*> in_use() const {
+    std::vector<const OwnContainer*> out;
+    for (const OwnContainer& one : containers_)
+      if (one.read.active()) out.push_back(&one);
+    for (size_t i = 0; i < out.size(); ++i)
+      for (const OwnContainer& other : containers_)
+        if (needs(out[i]->read, other.read) && std::ranges::count(out, &other) == 0)
+          out.push_back(&other);
+    return out;
+  }
+
+  /// Only the images may change. A variable of the owner's shell, for one, would be empty now.
+  [[nodiscard]] Result<Json> read_config() const {
     const auto text = compose({"--profile=*", "config", "--format=json"}, work_.patience);
     auto config = text ? parse_json(*text, SIZE_MAX) : fail(text.error());
     if (!config) return config;
-    for (const OwnContainer& one : containers_)
-      if (const std::string what = one.read.active() ? compose_difference(*config, one) : "";
-          !what.empty())
-        return fail(
-            "its Compose files do not give the " + what + " that " + one.read.name +
-            " runs with. Put any variables of your shell into .env, and run `docker compose "
-            "up -d` in " +
-            one.read.folder);
+    name_partners(*config, containers_);
+    // The hash of the files themselves lacks what an `env_file` adds.
+    const auto hashes =
+        compose({"--profile=*", "config", "--hash=*"}, work_.patience, dump(*config));
+    if (!hashes) return fail(hashes.error());
+    for (const OwnContainer* one : in_use()) {
+      const Json& service = field(*config, {"services", one->read.service.c_str()});
+      if (service.is_null())
+        return fail("its Compose files do not have the service of " + one->read.name +
+                    ". Run `docker compose up -d --remove-orphans` in " + one->read.folder);
+      // No file can name the IDs that Compose hashes for `volumes_from`.
+      if (hashes->find(one->read.service + " " + one->label("config-hash")) == std::string::npos &&
+          !service.contains("volumes_from"))
+        return fail(one->read.name +
+                    " was created from other Compose files or variables. Put any variables of your "
+                    "shell into .env, and run `docker compose up -d` in " +
+                    one->read.folder);
+    }
     return config;
   }
 
-  Result<std::string> pull() {
+  /// It leaves the tags as they were, so that the restore point has them that way.
+  Result<std::string> pull() const {
+    if (!one_off_.empty())
+      return fail(one_off_ + " runs on its data. Try again when that has ended");
+    if (in_use().empty()) return fail("it is stopped. Start it, or update it with Docker Compose");
     const auto config = read_config();
     if (!config) return fail(config.error());
     PulledImages out;
-    std::vector<std::string> words = {"pull", "--quiet", "--"};
-    std::map<std::string, std::string> before;  // by tag
     for (const OwnContainer& one : containers_) {
       const WatchedContainer seen = one.watched();
-      const Json& service = field(*config, {"services", seen.service.c_str()});
-      out.old_images.insert(seen.image);
+      out.old_images.insert(image_of_service(seen));
       if (seen.runs) ++out.replicas[seen.service];
       if (seen.restarting || (seen.runs && seen.health == "unhealthy"))
         out.ailing.insert(seen.service);
-      if (service.is_null() || service.contains("build") ||
-          !order_.tags.contains(one.read.image.name))
-        continue;
-      words.push_back(seen.service);
-      before[one.read.image.name] = image_of(one.read.image.name);
     }
-    if (out.replicas.empty())
-      return fail("it is stopped. Start it, or update it with Docker Compose");
-    if (const auto pulled = before.empty() ? std::string() : compose(words, kToPullImages);
-        !pulled) {
-      for (const auto& [tag, image] : before)
-        if (!image.empty()) (void)point_tag(tag, image);
-      return pulled;
+    std::vector<std::string> words = {"pull", "--quiet", "--policy=always", "--"};
+    std::map<std::string, std::string> before;  // by tag
+    for (const OwnContainer* one : in_use()) {
+      const std::string& tag = one->read.image.name;
+      const std::string now = image_of(tag);
+      if (order_.tags.contains(tag) &&
+          !field(*config, {"services", one->read.service.c_str()}).contains("build")) {
+        words.push_back(one->read.service);
+        before[tag] = now;
+      } else if (!now.empty() && now != one->watched().image) {
+        return fail("the update would also give " + one->read.name + " the image that " + tag +
+                    " names now, which is not from a registry. Run `docker compose up -d` in " +
+                    one->read.folder + " first");
+      }
     }
-    for (const OwnContainer& one : containers_)
-      if (const std::string& tag = one.read.image.name; before.contains(tag) && one.read.active())
-        if (const std::string now = image_of(tag); !now.empty() && now != one.watched().image)
+    const auto pulled = before.empty() ? std::string() : compose(words, kToPullImages);
+    for (const OwnContainer* one : in_use())
+      if (const std::string& tag = one->read.image.name; before.contains(tag))
+        if (const std::string now = image_of(tag); !now.empty() && now != one->watched().image)
           out.newer[tag] = now;
-    return json_text(out);
+    for (const auto& [tag, image] : before)
+      if (!image.empty()) (void)point_tag(tag, image);
+    return pulled ? Result<std::string>(json_text(out)) : pulled;
   }
 
-  /// Only the services that ran, and what those depend on.
   Result<std::string> up() const {
+    for (const auto& [tag, image] : order_.pulled.newer)
+      if (Status done = point_tag(tag, image); !done) return fail(done.error());
     std::vector<std::string> words = {"up", "--detach", "--no-build", "--pull=never"};
     for (const auto& [service, count] : order_.pulled.replicas)
       if (count > 1) words.push_back("--scale=" + service + "=" + std::to_string(count));
@@ -238,26 +248,34 @@ class UpdateJob {
     return compose(words, work_.patience);
   }
 
-  /// Docker has an event `kill` for each signal that it sends.
-  [[nodiscard]] std::string stopped_by_hand() const {
+  /// Docker has an event `kill` for each signal that it sends, and `die` for each exit.
+  void add_events(WatchedProject& found) const {
+    constexpr int64_t kLookedBackMs = 5'000;
     const auto seconds = [](int64_t ms) {
       return std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);
     };
+    const auto take = [&](std::string_view line) {
+      const Json event = Json::parse(line, nullptr, false);
+      const Json& about = field(event, {"Actor", "Attributes"});
+      const auto one =
+          std::ranges::find(found.containers, text_at(about, "name"), &WatchedContainer::name);
+      const int signal = std::atoi(text_at(about, "signal").c_str());
+      if (text_at(event, "Action") == "kill") {
+        if (signal != SIGHUP && signal != SIGUSR1 && signal != SIGUSR2 &&
+            text_at(about, "com.docker.compose.oneoff") != "True")
+          found.stopped = text_at(about, "name");
+      } else if (one != found.containers.end() && one->runs && one->restarts > 0) {
+        one->restarting = true;
+        one->exit_code = std::atoi(text_at(about, "exitCode").c_str());
+      }
+    };
     const int64_t now = read_now().wall.ms;
-    std::string out;
     (void)AgentClient(docker_socket_)
-        .follow(
-            "/events?since=" + seconds(std::min(now, std::max(order_.started.ms, now - 10'000))) +
-                "&until=" + seconds(now) + "&" + of_project({{"event", Json::array({"kill"})}}),
-            [&](std::string_view line) {
-              const Json event = Json::parse(line, nullptr, false);
-              const Json& about = field(event, {"Actor", "Attributes"});
-              const int signal = std::atoi(text_at(about, "signal").c_str());
-              if (signal != SIGHUP && signal != SIGUSR1 && signal != SIGUSR2 &&
-                  text_at(about, "com.docker.compose.oneoff") != "True")
-                out = text_at(about, "name");
-            });
-    return out;
+        .follow("/events?since=" +
+                    seconds(std::min(now, std::max(order_.started.ms, now - kLookedBackMs))) +
+                    "&until=" + seconds(now) + "&" +
+                    of_project({{"event", Json::array({"kill", "die"})}}),
+                take);
   }
 
   /// Of the named container, or else of a new one that has failed, or of any new one.
@@ -266,7 +284,7 @@ class UpdateJob {
       const WatchedContainer seen = one.watched();
       return std::tuple(seen.name == work_.container,
                         seen.exit_code != 0 || seen.health == "unhealthy",
-                        !order_.pulled.old_images.contains(seen.image));
+                        !order_.pulled.old_images.contains(image_of_service(seen)));
     };
     const OwnContainer& failed = *std::ranges::max_element(containers_, {}, rank);
     std::vector<std::string> words = docker();
@@ -282,34 +300,52 @@ class UpdateJob {
     WatchedProject out;
     for (const OwnContainer& one : containers_) out.containers.push_back(one.watched());
     if (work_.job == op::UpdateWork::Job::kLook)
-      out.stopped = stopped_by_hand();
+      add_events(out);
     else if (!containers_.empty())
       out.log = read_log();
     return json_text(out);
   }
 
-  /// Gives a warning for each tag that has to stay. Another project's data may need its image.
-  Result<std::string> give_back_tags() const {
+  /// The newest one outside the project that was created from the tag, or null.
+  [[nodiscard]] Result<Json> other_user_of(const std::string& tag) const {
     const auto all = ask_list(agent_, "/containers/json?all=1");
-    if (!all) return fail(all.error());
+    if (!all) return all;
+    for (const Json& one : *all)
+      if (text_at(field(one, {"Labels"}), "com.docker.compose.project") != order_.member)
+        if (Json shown =
+                ask_json(agent_, "/containers/" + text_at(one, "Id") + "/json").value_or(Json());
+            ImageName::parse(text_at(field(shown, {"Config"}), "Image")).tagged() ==
+            ImageName::parse(tag).tagged())
+          return shown;
+    return Json();
+  }
+
+  /// No tag may lead a container back to an older image than its data has. Gives the warnings.
+  [[nodiscard]] Result<std::string> give_back_tags() const {
     std::string warnings;
-    for (const auto& [tag, image] : order_.pulled.newer) {
-      const auto own = std::ranges::find_if(containers_, [&, &name = tag](const OwnContainer& one) {
-        return one.read.image.name == name && order_.pulled.replicas.contains(one.read.service);
-      });
-      if (own == containers_.end() || own->watched().image == image)
-        return fail("its old containers are not back yet");
-      const auto other = std::find_if(all->begin(), all->end(), [&, &id = image](const Json& one) {
-        return text_at(one, "ImageID") == id &&
-               text_at(field(one, {"Labels"}), "com.docker.compose.project") != order_.member;
-      });
-      if (other != all->end())
-        warnings += std::string(warnings.empty() ? "" : "\n") + "warning: " + tag +
-                    " keeps its new image, because " +
-                    listed(strings_in(field(*other, {"Names"}))).substr(1) +
-                    " runs that. `docker compose up -d` would give it to " + order_.member + " too";
-      else if (Status done = point_tag(tag, own->watched().image); !done)
-        return fail(done.error());
+    for (const auto& [tag, newer] :
+         order_.point == 0 ? PulledImages{}.newer : order_.pulled.newer) {
+      std::set<std::string> own;
+      for (const OwnContainer& one : containers_) {
+        if (one.read.image.name != tag) continue;
+        own.insert(one.watched().image);
+        if (one.watched().image == newer &&
+            !order_.pulled.old_images.contains(image_of_service(one.watched())))
+          return fail("its old containers are not back yet");
+      }
+      const auto other = other_user_of(tag);
+      if (!other || own.empty())
+        return other ? fail("its old containers are not back yet") : fail(other.error());
+      const std::string image = own.size() > 1     ? newer
+                                : other->is_null() ? *own.begin()
+                                                   : text_at(*other, "Image");
+      if (Status done = point_tag(tag, image); !done) return fail(done.error());
+      if (own != std::set{image})
+        warnings +=
+            std::string(warnings.empty() ? "" : "\n") + "warning: " + tag + " names the image of " +
+            (own.size() > 1 ? "the update" : text_at(*other, "Name").erase(0, 1)) +
+            ", which another container runs. `docker compose up -d` would give it to all of " +
+            order_.member;
     }
     return warnings;
   }
@@ -348,6 +384,7 @@ class UpdateJob {
   const op::UpdateWork& work_;
   const UpdateOrder& order_;
   std::vector<OwnContainer> containers_;
+  std::string one_off_;  ///< a container of `docker compose run` that runs
 };
 
 }  // namespace

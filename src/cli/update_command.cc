@@ -90,8 +90,33 @@ Result<Operation> follow_update(const AgentClient& agent, const std::string& id)
   }
 }
 
-Status update_project(const AgentClient& agent, const std::string& name, bool named,
-                      const UpdateChoice& choice) {
+/// With the registries' verdicts.
+Result<Json> checked_images(const AgentClient& agent, const std::vector<std::string>& names) {
+  const std::string target = updates_route(names);
+  const auto images = ask_list(agent, target);
+  if (!images) return images;
+  const auto answer = agent.ask("POST", target, dump(logins_for(*images)), std::chrono::hours(1));
+  return answer ? parse_json(*answer, SIZE_MAX) : fail(answer.error());
+}
+
+Status update_project(const AgentClient& agent, const std::string& name,
+                      const std::vector<Json>& images, bool named, const UpdateChoice& choice) {
+  std::string newer;
+  bool can_move = false;
+  for (const Json& one : images) {
+    const std::string state = text_at(one, "state");
+    if (state == "unknown")
+      return fail(name + " was not updated: cannot check " + text_at(one, "image") + ": " +
+                  text_at(one, "error"));
+    if (state == "newer") newer += "&image=" + percent_encode(text_at(one, "image"));
+    can_move = can_move || state == "current";
+  }
+  if (newer.empty())
+    return print(name +
+                 (can_move
+                      ? " is up to date.\n"
+                      : " has only local builds and images with a digest, and is left alone.\n")),
+           Status{};
   const auto variable = [](const char* key) {
     const char* value = std::getenv(key);
     return percent_encode(value == nullptr ? "" : value);
@@ -100,14 +125,12 @@ Status update_project(const AgentClient& agent, const std::string& name, bool na
                             "&watch=" + std::to_string(choice.watch_s) +
                             "&timeout=" + std::to_string(choice.timeout_s) +
                             "&retry=" + (named ? "1" : "0") + "&home=" + variable("HOME") +
-                            "&docker_config=" + variable("DOCKER_CONFIG");
+                            "&docker_config=" + variable("DOCKER_CONFIG") + newer;
   Result<std::string> begun;
   await_late_news([&] {
     begun = agent.ask("POST", route);
     return begun || begun.error().code != ErrorCode::kConflict;
   });
-  if (!begun && begun.error().code == ErrorCode::kNotFound)
-    return print(begun.error().message + ".\n"), Status{};
   const auto ended = begun
                          ? follow_update(agent, text_at(parse_json(*begun).value_or(Json()), "id"))
                          : fail(begun.error());
@@ -137,31 +160,27 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
                     const UpdateChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (names.empty() && !choice.all) return fail_with("name a project, or add --all or --check");
-  const auto images = ask_list(agent, updates_route(names));
+  const auto images = checked_images(agent, names);
   if (!images) return fail_with(images.error());
-  std::set<std::string> projects;
+  std::map<std::string, std::vector<Json>> projects;
   int status = 0;
   for (const Json& one : *images)
     if (text_at(one, "service").empty())
-      projects.insert(text_at(one, "project"));
+      projects[text_at(one, "project")].push_back(one);
     else if (!choice.all)
       status = fail_with(text_at(one, "service") +
                          " is a service. Update it with `kith deploy` or `docker service update`");
   if (projects.empty() && status == 0) print("No protected host has such a project.\n");
-  for (const std::string& name : projects)
+  for (const auto& [name, own] : projects)
     if (const Status done =
-            update_project(agent, name, std::ranges::count(names, name) != 0, choice);
+            update_project(agent, name, own, std::ranges::count(names, name) != 0, choice);
         !done)
       status = fail_with(done.error());
   return status;
 }
 
 int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format) {
-  const std::string target = updates_route(names);
-  const auto images = ask_list(agent, target);
-  if (!images) return fail_with(images.error());
-  const auto answer = agent.ask("POST", target, dump(logins_for(*images)), std::chrono::hours(1));
-  const auto checked = answer ? parse_json(*answer, SIZE_MAX) : fail(answer.error());
+  const auto checked = checked_images(agent, names);
   if (!checked) return fail_with(checked.error());
   format == Format::kJson ? void(report_json(*checked)) : print_updates(*checked);
   std::map<std::string, std::string> errors;

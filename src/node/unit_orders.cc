@@ -5,6 +5,7 @@
 #include "failover/parent_rests.h"
 #include "failover/terms.h"
 #include "projects/hosts/unit_request.h"
+#include "projects/operations/operation.h"
 #include "state/host_paths.h"
 #include "state/listed_images.h"
 #include "state/parent_rest.h"
@@ -236,6 +237,7 @@ UnitOrder order_for(const UnitOrderInput& in, const CopySet& set) {
     order.restoring = stopped_by(restore->second, *order.unit);
     order.restore = restore->second.id;
   }
+  if (in.updates.contains(order.unit->name)) order.updating = in.updates.at(order.unit->name);
   add_fates(in, set, order);
   if (set.fails_over()) add_leaving(in, order);
   add_arrived(in, set, order);
@@ -268,6 +270,18 @@ const RestoreRecords& LatestRestores::in(const DocStore& documents) {
     stored_ = std::move(now);
     parsed_ = restore_records(stored_, {});
   }
+  return parsed_;
+}
+
+const UpdateStops::Projects& UpdateStops::in(const DocStore& documents, const NodeId& host) {
+  std::vector<ActionRecord> now = action_records(documents, kOperationAction);
+  if (now == stored_) return parsed_;
+  stored_ = std::move(now);
+  parsed_.clear();
+  for (const ActionRecord& record : stored_)
+    if (const auto one = operation_from_json(record.body);
+        one && one->owner == host && one->active() && one->update.stopped && one->update.point == 0)
+      parsed_[one->project].insert(one->update.member);
   return parsed_;
 }
 

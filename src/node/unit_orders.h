@@ -25,6 +25,17 @@ class LatestRestores {
   RestoreRecords parsed_;
 };
 
+/// By unit, the projects that an update of that host is stopping. It parses as seldom.
+class UpdateStops {
+ public:
+  using Projects = std::map<std::string, std::set<std::string>>;
+  [[nodiscard]] const Projects& in(const DocStore& documents, const NodeId& host);
+
+ private:
+  std::vector<ActionRecord> stored_;
+  Projects parsed_;
+};
+
 struct UnitOrderInput {
   const NodeId& self;
   const Catalog& catalog;
@@ -34,6 +45,7 @@ struct UnitOrderInput {
   const std::map<std::string, std::set<std::string>>& served;  ///< as in HostReport
   const std::map<std::string, protected_host::UnitOrder>& before;
   const RestoreRecords& restores;
+  UpdateStops::Projects updates = {};
 };
 
 /// By unit. The task of a unit with the goal kRelease is to end without a stop of its containers.

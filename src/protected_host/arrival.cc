@@ -194,7 +194,10 @@ std::string adopt_created(const Sight& sight, const std::string& project, Defini
     recorded->twins.erase(job.id);
     recorded->body = seen->body;
     recorded->of_host = seen->of_host;
-    if (!seen->image.key.empty()) recorded->image = seen->image;
+    if (seen->image.key.empty()) continue;
+    const UnitImage before = std::exchange(recorded->image, seen->image);
+    if (seen->image.digest.empty() && seen->image.key == before.key)
+      recorded->image.digest = before.digest;
   }
   return trouble;
 }

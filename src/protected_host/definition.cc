@@ -31,6 +31,10 @@ Container follow_one(const Container* before, const Inspected& now, bool owner_d
   Container out = static_cast<const Container&>(now);
   if (same) out.injected = std::max(before->injected, now.injected);
   if (same && out.image.key.empty()) out.image = before->image;
+  // A copy that came from another host has no digest.
+  if (before != nullptr && out.image.digest.empty() && out.image.key == before->image.key &&
+      out.image.name == before->image.name)
+    out.image.digest = before->image.digest;
   if (same && !before->twins.empty() && changeable(*before) == changeable(now))
     out.twins = before->twins;
   const bool undecided =

@@ -46,6 +46,8 @@ struct UnitOrder {
   bool hands_over = false;
   /// The rests that supersede entries, and that each standby would now take over.
   std::set<StorageItem> arrived = {};
+  /// Projects that an update stops. Its restore point must have them as they ran.
+  std::set<std::string> updating = {};
 
   bool operator==(const UnitOrder&) const = default;
   /// This host is to say which of the unit's projects it could run.

@@ -421,8 +421,9 @@ UnitKeeper::Reading UnitKeeper::read(Turn& turn, const Surroundings& around,
   const ProjectPhase phase = phase_of(name);
   Reading out{before, {}};
   // A project that is new has no permit of its own yet, and nothing to wait for.
-  out.by_owner = stops != Stops::kNotOwners && (phase == ProjectPhase::kOpen ||
-                                                (known == nullptr && phase != ProjectPhase::kHeld));
+  out.by_owner =
+      stops != Stops::kNotOwners && !turn.order.updating.contains(name) &&
+      (phase == ProjectPhase::kOpen || (known == nullptr && phase != ProjectPhase::kHeld));
   // Without the permit, the fence or a refused start may have stopped it.
   assert(!out.by_owner || turn.marks.permit);
   const auto owner_decides = [&](const std::string& id) {
@@ -832,6 +833,13 @@ void UnitKeeper::own(Turn& turn) const {
     if (!projects_.contains(name) && !is_leaving(name)) turn.mark(Mark::kOpen, name, false);
 }
 
+/// It waits for data, and has no definition that would say which containers are meant to run.
+bool UnitKeeper::awaits_first_record(Turn& turn, const std::string& name) const {
+  const bool only_reads_it = turn.order.left.contains(name) && !turn.order.left.at(name);
+  return (phase_of(name) == ProjectPhase::kHeld || only_reads_it) &&
+         turn.definition(name) == nullptr;
+}
+
 /// Docker does not repeat a start that the gate has refused.
 void UnitKeeper::owe_refused(Turn& turn) const {
   const auto may_start = [&](const Inspected& seen) {
@@ -845,10 +853,7 @@ void UnitKeeper::owe_refused(Turn& turn) const {
   };
   for (const std::string& id : std::set(turn.marks[Mark::kRefused])) {
     const Inspected* seen = turn.docker.find(id);
-    // Nothing else says that it is meant to run.
-    if (seen != nullptr && phase_of(seen->project) == ProjectPhase::kHeld &&
-        turn.definition(seen->project) == nullptr)
-      continue;
+    if (seen != nullptr && awaits_first_record(turn, seen->project)) continue;
     if (seen != nullptr && may_start(*seen)) turn.mark(Mark::kOwed, id, true);
     turn.mark(Mark::kRefused, id, false);
   }
@@ -908,7 +913,10 @@ void UnitKeeper::serve(Turn& turn) {
     if (project.phase != ProjectPhase::kLeft || defective(Defect::kGateOpenForAll)) continue;
     turn.mark(Mark::kOpen, name, false);
     for (const Inspected* seen : turn.present[name])
-      if (seen->active() && turn.marks[Mark::kLive].contains(seen->id)) strays.push_back(seen);
+      if (seen->active() && turn.marks[Mark::kLive].contains(seen->id)) {
+        strays.push_back(seen);
+        if (awaits_first_record(turn, name)) turn.mark(Mark::kRefused, seen->id, true);
+      }
   }
   if (!strays.empty() && !std::exchange(stopped_, true)) return turn.step.add(stop_order(strays));
   if (turn.marks.permit) create(turn);

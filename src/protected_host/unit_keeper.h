@@ -69,6 +69,7 @@ class UnitKeeper {
   void shut_for_restore(Turn& turn, const std::string& name);
   void open(Turn& turn);
   void own(Turn& turn) const;
+  [[nodiscard]] bool awaits_first_record(Turn& turn, const std::string& name) const;
   void owe_refused(Turn& turn) const;
   void start_owed(Turn& turn);
   void end_preparation(Turn& turn);

@@ -260,7 +260,8 @@ void AgentInPlace::refresh() {
                                                                  : UnitTask::Phase::kServing};
   }
   auto units = unit_orders({node_.self(), node_.catalog(), node_.work().storage(), node_.synced(),
-                            tasks, report_.served, orders_.units, restores_.in(node_.documents())});
+                            tasks, report_.served, orders_.units, restores_.in(node_.documents()),
+                            updates_.in(node_.documents(), node_.self())});
   for (const auto& [unit, order] : units)
     if (order.goal == UnitGoal::kRelease && order.task.empty()) tasks_.release(unit);
   // It changes with a first round, which brings the first definitions.

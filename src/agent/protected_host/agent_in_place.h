@@ -71,6 +71,7 @@ class AgentInPlace {
   UnitEditor editor_;
   protected_host::HostKeeper keeper_;  ///< the worker's
   LatestRestores restores_;
+  UpdateStops updates_;
   ConvertedRules converted_rules_;
   std::optional<protected_host::ConvertedServices> converted_;  ///< as last given to the worker
   std::string converted_fault_;                                 ///< as last logged

@@ -195,6 +195,8 @@ void OperationsApi::update(const ExchangePtr& exchange) {
                     .home = query_of(exchange, "home"),
                     .docker_config = query_of(exchange, "docker_config"),
                     .retries = query_of(exchange, "retry") == "1"};
+  for (const auto& [key, value] : exchange->request().query)
+    if (key == "image") asked.tags.insert(value);
   Duration patience = Operation{}.patience;
   for (const auto& [key, span] : {std::pair("watch", &asked.watch), {"timeout", &patience}}) {
     const std::string text = query_of(exchange, key);

@@ -63,7 +63,7 @@ class OperationDrafts {
   void dismiss(const std::string& project) {
     for (const Operation& one : known_.all)
       if (one.project == project && !known_.live(one) &&
-          (one.active() || one.state == Operation::State::kFailed || one.rolled_back()))
+          (one.active() || one.state == Operation::State::kFailed))
         end(one, "it was cancelled");
     for (const UnreadableOperation& one : known_.unreadable)
       if (one.project == project) remove(one.record.name, one.record.host);
@@ -86,7 +86,7 @@ class OperationDrafts {
   }
 
  private:
-  /// The next update of its project needs to know which images have failed.
+  /// The next update of its project needs to know which images it has tried.
   [[nodiscard]] bool is_remembered(const Operation& one) const {
     return (one.rolled_back() || !one.update.rejected.empty()) &&
            known_.last_update(one.project, one.update.member) == &one;

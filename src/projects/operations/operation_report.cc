@@ -42,8 +42,8 @@ Symptom undone_update(const Operation& update) {
   return {.code = "update_undone",
           .subject = order.member,
           .text = subject_of(update) +
-                  " was undone, and the old version runs again. `kith operation cancel -p " +
-                  update.subject().name + "` ends this fault",
+                  " was undone, and the old version runs again. `kith update " + order.member +
+                  "` tries it again",
           .output = update.error + (order.log.empty() ? "" : ". " + order.log),
           .project = order.member,
           .urgency = Urgency::kAtOnce};

@@ -249,10 +249,14 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
                             " has no standby until a second host with Docker joins");
     return Done{};
   }
-  const auto is_down = [&](const auto& standby) { return !turn.view.reaches(standby.first); };
-  if (const CopySet* set = turn.project.set; set != nullptr && !set->record.standbys.empty() &&
-                                             std::ranges::all_of(set->record.standbys, is_down) &&
-                                             status->state == ProjectState::kAtRisk) {
+  const CopySet* set = turn.project.set;
+  const auto can_stand_by = [&](const NodeEntry& node) {
+    const NodeId& id = node.view.id;
+    return node.view.runs_tasks && id != set->primary && turn.view.reaches(id) &&
+           (set->record.standbys.empty() || set->record.standbys.contains(id));
+  };
+  if (set != nullptr && status->state == ProjectState::kAtRisk &&
+      std::ranges::none_of(turn.view.nodes, can_stand_by)) {
     turn.operation.add_note("warning: " + status->subject().text() + " " + status->summary());
     return Done{};
   }

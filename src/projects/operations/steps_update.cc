@@ -20,7 +20,7 @@ constexpr Duration kBetweenTries = std::chrono::seconds(3);
 constexpr Duration kBetweenRequests = std::chrono::seconds(10);
 /// What has been up for this long has started. A crash is then no longer a part of its start.
 constexpr Duration kHasStarted = std::chrono::seconds(10);
-/// A container may crash or be unhealthy for this long while it waits for another.
+/// A container may crash for this long while it waits for another.
 constexpr Duration kRoughStart = std::chrono::seconds(60);
 constexpr Duration kSilenceLimit = std::chrono::seconds(30);
 constexpr Duration kOldVersionSteady = std::chrono::seconds(3);
@@ -66,7 +66,7 @@ std::optional<Next> await_containers_back(const Turn& turn) {
 
 bool has_new_image(const WatchedProject& found, const PulledImages& pulled) {
   return std::ranges::any_of(found.containers, [&](const WatchedContainer& one) {
-    return !pulled.old_images.contains(one.image);
+    return !pulled.old_images.contains(image_of_service(one));
   });
 }
 
@@ -79,7 +79,7 @@ std::string missing_service(const WatchedProject& found, const PulledImages& pul
 }
 
 struct Ailing {
-  enum class Kind : uint8_t { kNone, kStarting, kFailing, kExited };
+  enum class Kind : uint8_t { kNone, kStarting, kUnhealthy, kCrashing, kExited };
   Kind kind = Kind::kNone;
   std::string container = {};
   std::string text = {};
@@ -88,16 +88,16 @@ struct Ailing {
 Ailing ailment_of(const WatchedContainer& one) {
   using enum Ailing::Kind;
   const std::string status = "status " + std::to_string(one.exit_code);
-  if (one.restarting) return {kFailing, one.name, one.name + " keeps exiting with " + status};
+  if (one.restarting) return {kCrashing, one.name, one.name + " has crashed with " + status};
   if (!one.runs && one.started_ms <= 0) return {kStarting, one.name, one.name + " has not started"};
   if (!one.runs) return {kExited, one.name, one.name + " has exited with " + status};
-  if (one.health == "unhealthy") return {kFailing, one.name, one.name + " is unhealthy"};
+  if (one.health == "unhealthy") return {kUnhealthy, one.name, one.name + " is unhealthy"};
   if (one.health == "starting") return {kStarting, one.name, one.name + " is not healthy yet"};
   return {};
 }
 
 /// One decision of a watch. Memory::subject is the last action, Memory::cursor the next port,
-/// Memory::decisions the latest start of a container, and Memory::healthy_since the moment from
+/// and Memory::healthy_since the moment from
 /// which the project counts as started.
 class Watcher {
  public:
@@ -128,7 +128,6 @@ class Watcher {
 
   Next failure(const std::string& why, const std::string& container = {}) {
     if (old_) return Fail{"the old version does not run either: " + why};
-    for (const auto& [tag, id] : order_.pulled.newer) order_.rejected.insert(id);
     order_.log = container;
     return Fail{why};
   }
@@ -157,21 +156,20 @@ class Watcher {
     if (!old_ && !has_new_image(*found, order_.pulled))
       return Fail{"the project still has its old images on " + turn_.operation.owner_name};
     Ailing worst;
-    const WatchedContainer* last = nullptr;
     bool awaits_health = false;
     for (const WatchedContainer& one : found->containers) {
+      // Such as a backup that ends after each run.
+      const bool has_ended = (one.restarting || !one.runs) && one.exit_code == 0 &&
+                             one.started_ms > 0 &&
+                             order_.pulled.old_images.contains(image_of_service(one));
       if (!order_.pulled.replicas.contains(one.service) ||
-          order_.pulled.ailing.contains(one.service))
+          order_.pulled.ailing.contains(one.service) || has_ended)
         continue;
       const Ailing own = ailment_of(one);
-      awaits_health = awaits_health || (own.kind == kStarting && one.restarts == 0);
+      awaits_health =
+          awaits_health || ((own.kind == kStarting || own.kind == kUnhealthy) && one.restarts == 0);
       if (own.kind > worst.kind) worst = own;
-      if (last == nullptr || one.started_ms > last->started_ms) last = &one;
     }
-    const auto latest = static_cast<uint64_t>(last == nullptr ? 0 : last->started_ms);
-    const uint64_t before = std::exchange(memory_.decisions, latest);
-    if (worst.kind < kFailing && before != 0 && latest > before && last->restarts > 0)
-      worst = {kFailing, last->name, last->name + " has crashed"};
     runs_ = worst.kind == kNone;
     if (runs_) return std::nullopt;
     if (!found->stopped.empty() && has_started())
@@ -180,7 +178,7 @@ class Watcher {
     memory_.steady_since = kNever;
     memory_.cursor = 0;
     const bool is_final = has_started() || (worst.kind == kExited && !was_disturbed(turn_)) ||
-                          (worst.kind >= kFailing && !awaits_health && turn_.overdue(kRoughStart));
+                          (worst.kind >= kCrashing && !awaits_health && turn_.overdue(kRoughStart));
     if (is_final || turn_.overdue(turn_.operation.patience))
       return failure(worst.text, worst.container);
     return std::nullopt;
@@ -214,10 +212,8 @@ class Watcher {
     const bool is_asked_again =
         has_started() &&
         std::ranges::count(order_.ports, PortAnswer::kServes, &DrillPort::before) != 0;
-    if (watched >= order_.watch && (memory_.subject != kLookSubject || !is_asked_again)) {
-      order_.rejected.clear();
+    if (watched >= order_.watch && (memory_.subject != kLookSubject || !is_asked_again))
       return Done{};
-    }
     if (is_asked_again &&
         (watched >= order_.watch || turn_.since(memory_.answers_since) >= kBetweenRequests))
       memory_.cursor = 0;
@@ -277,12 +273,11 @@ Next advance(const Pull& /*step*/, Turn& turn) {
                                    : fail(turn.answer->error());
   if (!pulled) return Fail{pulled.error().message};
   order.pulled = *pulled;
-  if (pulled->newer.empty()) return order.rejected.clear(), Fail{{}, Operation::State::kFinished};
-  const auto has_failed = [&](const auto& one) { return order.rejected.contains(one.second); };
-  if (!order.retries && std::ranges::all_of(pulled->newer, has_failed))
-    return Fail{"its new image has failed before. `kith update " + order.member +
-                "` tries it again"};
-  order.rejected.clear();
+  if (pulled->newer.empty()) return Fail{{}, Operation::State::kFinished};
+  const auto has_run = [&](const auto& one) { return order.rejected.contains(one.second); };
+  if (!order.retries && std::ranges::all_of(pulled->newer, has_run))
+    return Fail{"the update to its newest image has been undone before. `kith update " +
+                order.member + "` tries it again"};
   return Done{};
 }
 
@@ -316,6 +311,8 @@ Next advance(const TakePoint& step, Turn& turn) {
           return Fail{lack + "it would lack " + item.text()};
       if (!step.at_stop) return order.stopped = true, Done{};
       order.point = point.times.front();
+      order.rejected.clear();
+      for (const auto& [tag, id] : order.pulled.newer) order.rejected.insert(id);
       order.started = turn.view.now.wall;
       return Done{};
     }
@@ -329,11 +326,7 @@ Next advance(const TakePoint& step, Turn& turn) {
 Next advance(const RunCompose& step, Turn& turn) {
   UpdateOrder& order = turn.operation.update;
   if (!turn.answer) return update_work(turn, step.job);
-  if (!*turn.answer) {
-    if (step.job == UpdateWork::Job::kUp)
-      for (const auto& [tag, id] : order.pulled.newer) order.rejected.insert(id);
-    return Fail{turn.answer->error().message};
-  }
+  if (!*turn.answer) return Fail{turn.answer->error().message};
   if (step.job == UpdateWork::Job::kUp) order.started = turn.view.now.wall;
   return Done{};
 }
@@ -353,6 +346,7 @@ Next advance(const Examine& /*step*/, Turn& turn) {
   order.log = found ? found->log : "";
   order.migrated = !found || has_new_image(*found, order.pulled) ||
                    !missing_service(*found, order.pulled).empty();
+  if (!order.migrated) order.rejected.clear();
   return Done{};
 }
 
@@ -381,7 +375,7 @@ Next advance(const RestorePoint& /*step*/, Turn& turn) {
 }
 
 Next advance(const StartOld& /*step*/, Turn& turn) {
-  if (turn.operation.update.pulled.newer.empty()) return Done{};
+  if (!turn.operation.update.stopped) return Done{};
   if (auto next = turn.answer ? std::nullopt : await_containers_back(turn)) return std::move(*next);
   if (turn.answer && *turn.answer && !(*turn.answer)->empty())
     turn.operation.add_note(**turn.answer);

@@ -18,19 +18,19 @@ constexpr size_t kMaxUpdateLog = 1500;  ///< bytes
 struct PulledImages {
   std::map<std::string, int> replicas = {};       ///< the services that run
   std::set<std::string> ailing = {};              ///< those that were failing already
-  std::set<std::string> old_images = {};          ///< the IDs of all its containers' images
+  std::set<std::string> old_images = {};          ///< each service, with its image's ID
   std::map<std::string, std::string> newer = {};  ///< by tag, the ID that no container has
   bool operator==(const PulledImages&) const = default;
 };
 
 struct UpdateOrder {
   std::string member = {};          ///< a project of the protected host
-  std::set<std::string> tags = {};  ///< that a registry has
+  std::set<std::string> tags = {};  ///< that have moved in their registries
   std::string home = {};            ///< the user's, for Compose
   std::string docker_config = {};   ///< the folder with the user's logins
   Duration watch = std::chrono::minutes(2);
-  bool retries = false;                 ///< also an image that has failed
-  std::set<std::string> rejected = {};  ///< the IDs of those
+  bool retries = false;                 ///< also an image that it has run
+  std::set<std::string> rejected = {};  ///< the IDs of the last update
   std::vector<DrillPort> ports = {};
   // Progress:
   PulledImages pulled = {};

@@ -7,6 +7,11 @@
 
 namespace kith {
 
+/// An element of PulledImages::old_images.
+[[nodiscard]] inline std::string image_of_service(const WatchedContainer& one) {
+  return one.service + " " + one.image;
+}
+
 KITH_JSON_ENUM(PortAnswer, kServes)
 KITH_JSON(DrillPort, address, number, before, site, status)
 KITH_JSON(PulledImages, replicas, ailing, old_images, newer)

@@ -41,12 +41,6 @@ const PartFate* fate_of_member(const Project& host, const std::string& member) {
 
 Result<Operation> plan_update(const Project& host, UpdateOrder asked, const ClusterView& view) {
   const std::string name = asked.member;
-  for (const UnitImage& image : host.unit->projects.at(name).images)
-    if (!image.digest.empty() && image.name.find('@') == std::string::npos)
-      asked.tags.insert(image.name);
-  if (asked.tags.empty())
-    return fail(ErrorCode::kNotFound,
-                name + " has no container whose tag a registry can move, and is left alone");
   if (Status free = view.operations.check(Activity::kUpdate, host.name); !free)
     return fail(free.error());
   if (const std::string why = update_obstacle(host, name, view); !why.empty())

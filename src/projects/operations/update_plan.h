@@ -13,7 +13,7 @@ namespace kith {
 [[nodiscard]] const PartFate* fate_of_member(const Project& host, const std::string& member);
 
 /// For a protected host whose primary is this host. `asked` has the user's choices. kConflict says
-/// why there can be no update now. kNotFound: it has only local builds and images with a digest.
+/// why there can be no update now.
 [[nodiscard]] Result<Operation> plan_update(const Project& host, UpdateOrder asked,
                                             const ClusterView& view);
 

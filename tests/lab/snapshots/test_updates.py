@@ -1,13 +1,15 @@
 """Updates that undo themselves, with a real registry: docs/guides/updates.md."""
 
+import json
+
 import versions
 from cases import case
-from homelab import Homelab, service, site, starts
+from homelab import Homelab, service, site, starts, unit_record
 from lab import image_tar
 from polling import wait_for
 from registry import AT, Registry
 
-APP = f"{AT}/shop:latest"
+APP, BASE = f"{AT}/shop:latest", f"{AT}/base:1"
 # Each image migrates the data to its own version. One that finds newer data refuses it.
 PROGRAM = """trap 'echo "stop of $$VERSION" >>/rows/log; exit 0' TERM
 [ "$$(cat /rows/schema || echo 0)" -le $$VERSION ] || { echo "old image on new data" | tee /data/index.html; sleep 3600; }
@@ -22,10 +24,12 @@ class Shop(Homelab):
         super().__init__(lab)
         self.registry = Registry(lab, public=True)
         self.publish(1)
+        self.publish(0, image=BASE)
         self.write("shop/.env", "GREETING='costs 5 $'\n")
+        self.write("shop/app.env", "COLOUR=red\n")
         self.run(self.primary, "docker network create web")
         app = {"ports": ["8001:8001"], "environment": {"GREETING": "${GREETING}"}, **app}
-        self.up("shop", {"db": service(), "idle": service(),
+        self.up("shop", {"db": service(image=BASE), "idle": service(image=BASE),
                          "app": service(PROGRAM, image=APP, depends_on=["db"], volumes=["./data:/data", "rows:/rows"], **app)},
                 volumes={"rows": {}}, networks={"default": {"name": "web", "external": True}})
         self.compose("shop", "stop idle")
@@ -36,22 +40,29 @@ class Shop(Homelab):
         self.protect("--stay")
         self.wait_protected(self.primary)
 
-    def publish(self, version, *settings):
+    def publish(self, version, *settings, image=APP):
         """Only the registry has it."""
         host = self.standby
-        host.import_image(image_tar(), APP, [f"ENV {one}" for one in (f"VERSION={version}", *settings)])
-        wait_for(lambda: host.docker("push", APP), 30, "the push", every=0.2)
-        host.docker("rmi", APP)
+        host.import_image(image_tar(), image, [f"ENV {one}" for one in (f"VERSION={version}", *settings)])
+        wait_for(lambda: host.docker("push", image), 30, "the push", every=0.2)
+        host.docker("rmi", image)
 
     def inside(self, command):
         return self.run(self.primary, f"docker exec shop-app-1 sh -c '{command}'").strip()
 
-    def update(self):
-        ours = [one for one in self.primary.kith.get("/kith/v1/operations") if one["kind"] == "update"]
-        return ours[-1]
+    def wait_update(self, step):
+        """Until it is at that step, or has been undone."""
+        def arrived():
+            last = [one for one in self.primary.kith.get("/kith/v1/operations") if one["kind"] == "update"][-1]
+            assert last["step"] == step or last["state"] not in ("running", "undoing"), (last["summary"], last["error"])
+            return last
+
+        last = wait_for(arrived, 180, f"the update is at {step}", every=0.02)
+        assert last["state"] in ("running", "undoing", "undone"), last
 
     def begin(self):
-        self.primary.kith.call("POST", f"/kith/v1/projects/update?name=shop&retry=1&watch=40&timeout=60&home={self.primary.dir}/home")
+        self.primary.kith.call("POST", f"/kith/v1/projects/update?name=shop&retry=1&watch=40&timeout=60&image={APP}"
+                                       f"&home={self.primary.dir}/home")
 
     def faults(self):
         return [symptom for one in self.primary.kith.get("/kith/v1/faults") for symptom in one["symptoms"]
@@ -79,7 +90,7 @@ def a_failing_image_gives_way_to_the_old_one_with_every_row(lab):
 
     running = starts(home.primary)
     assert "left alone" in home.run(home.primary, "kith update wiki")
-    assert "has failed before" in home.refused(home.primary, "kith update --all")
+    assert "has been undone before" in home.refused(home.primary, "kith update --all")
     home.compose("shop", "up -d app")
     assert starts(home.primary) == running and running["wiki-app-1"] == before["wiki-app-1"]
 
@@ -88,7 +99,9 @@ def a_failing_image_gives_way_to_the_old_one_with_every_row(lab):
     assert f"shop runs the new {APP}" in said and home.get(8001).strip() == "version 3" and not home.faults(), said
     assert home.run(home.primary, "docker ps -q --filter name=shop-idle") == ""
     home.run(home.primary, said.split("`")[1] + " --yes")
-    assert home.run(home.primary, "cat shop/data/index.html").strip() == "version 1"
+    home.wait_page(8001, "version 1")
+    home.compose("shop", "up -d app")
+    assert home.inside("echo $VERSION") == "1" and "has been undone before" in home.refused(home.primary, "kith update --all")
 
 
 @case(hosts=2, needs=(versions.compose,), agents=False, seconds=600)
@@ -120,8 +133,11 @@ def an_update_that_could_not_be_undone_changes_nothing(lab):
         return said
 
     said = refusal()
-    assert "variable GREETING" in said and "secret" not in said, said
+    assert "shop-app-1 was created from other" in said, said
     home.compose("shop", "up -d app")
+    home.run(home.primary, "cd shop; docker compose run -d --name job db")
+    assert "job runs on its data" in refusal()
+    home.run(home.primary, "docker rm -f job")
     assert "name a project" in refusal("kith update") and "from 1 to" in refusal("kith update shop --watch 0")
     home.primary.run("nft", "table inet down { chain out { type filter hook output priority 0; tcp dport 5000 reject with tcp reset; }; }")
     assert AT in refusal()
@@ -131,6 +147,45 @@ def an_update_that_could_not_be_undone_changes_nothing(lab):
     home.standby.start_agent(volumes={"points_percent": 0})
     home.wait_protected(home.primary)
     assert "volumes.points_percent" in refusal()
+
+
+def update_a_project_of_many_kinds(lab):
+    home, job = Shop(lab, env_file=["app.env"]), f"{AT}/job:latest"
+    home.publish(1, image=job)
+    home.write("shop/compose.override.yaml", json.dumps({"services": {
+        "app": {"depends_on": {"job": {"condition": "service_completed_successfully"}}},
+        "job": {"image": job, "command": ["sh", "-c", "echo $$VERSION >/rows/job"], "volumes": ["rows:/rows"]},
+        "side": service(image=APP, network_mode="service:app"),
+        "worker": service("trap 'echo stopped >/rows/worker; exit' TERM", image=BASE, profiles=["late"], volumes=["rows:/rows"]),
+        "backup": {"image": BASE, "restart": "always", "command": ["sleep", "12"]}}}))
+    home.compose("shop", "up -d app side worker backup")
+    home.up("blog", {"app": service(image=APP)})
+    home.protect_all()
+    home.publish(2)
+    home.run(home.primary, "kith update blog --watch 1")
+    home.publish(3, "FAULT=crash")
+    home.publish(3, image=job)
+    said = home.refused(home.primary, "kith update shop --timeout 8")
+    assert "names the image of blog-app-1" in said and home.inside("cat /rows/job /rows/worker").split() == ["1", "stopped"], said
+    home.compose("blog", "up -d")
+    version = "sh -c 'echo $VERSION'"
+    assert home.run(home.primary, f"docker exec blog-app-1 {version}; docker run --rm {job} {version}").split() == ["2", "1"]
+
+    home.wait_protected(home.primary)
+    home.publish(4)
+    home.run(home.primary, "cd shop; docker compose pull -q side; docker compose up -d --no-deps side")
+    home.run(home.primary, "kith update shop --watch 26")
+    assert home.inside("cat /rows/job /rows/schema").split() == ["3", "4"]
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
+def shared_tags_jobs_profiles_and_sidecars_are_updated_and_undone(lab):
+    update_a_project_of_many_kinds(lab)
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, engine="28-containerd", seconds=900)
+def they_are_also_in_the_containerd_store(lab):
+    update_a_project_of_many_kinds(lab)
 
 
 @case(needs=(versions.compose,), agents=False, witness=True, disk_mb=4000, seconds=1500)
@@ -144,12 +199,13 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
         home.inside(f"echo row {number} >>/rows/log")
         home.wait_protected(first)
         home.begin()
-        wait_for(lambda: home.update()["step"] == step or home.update()["state"] == "undone", 120, step, every=0.02)  # noqa: B023
+        home.wait_update(step)
         home.cut_power(first)
         home.primary, home.standby = second, first
-        wait_for(lambda: home.update()["state"] == "undone", 180, f"the update is undone after a cut at {step}", every=0.5)
+        home.wait_update("its end")
         home.wait_page(8001, "version 1")
         assert f"row {number}" in home.inside("cat /rows/log") and home.inside("cat /rows/schema") == "1", step
+        assert any(one["digest"] for one in unit_record(second)["projects"]["shop"]["images"])
         home.boot(first)
         home.registry.serve(first)
         home.wait_protected(second, timeout=180)
