@@ -232,6 +232,11 @@ class UpdateJob {
       if (const std::string& tag = one->read.image.name; before.contains(tag))
         if (const std::string now = image_of(tag); !now.empty() && now != one->watched().image)
           out.newer[tag] = now;
+    for (const auto& [tag, image] : out.newer)
+      out.built = std::max(
+          out.built, parse_image_info(agent_.ask("GET", "/images/" + image + "/json").value_or(""))
+                         .value_or(ImageInfo{})
+                         .created);
     for (const auto& [tag, image] : before)
       if (!image.empty()) (void)point_tag(tag, image);
     return pulled ? Result<std::string>(json_text(out)) : pulled;
@@ -282,7 +287,7 @@ class UpdateJob {
   [[nodiscard]] std::string read_log() const {
     const auto rank = [&](const OwnContainer& one) {
       const WatchedContainer seen = one.watched();
-      return std::tuple(seen.name == work_.container,
+      return std::tuple(seen.name == order_.culprit,
                         seen.exit_code != 0 || seen.health == "unhealthy",
                         !order_.pulled.old_images.contains(image_of_service(seen)));
     };

@@ -117,7 +117,9 @@ const std::map<std::string, std::string>& examples() {
       {"kith ui", "kith ui\nkith ui --url https://kith.example.org --expires 90d"},
       {"kith ui ls", "kith ui ls"},
       {"kith ui revoke", "kith ui revoke 3f9c01d2a7be\nkith ui revoke --all"},
-      {"kith update", "kith update --check\nkith update blog\nkith update --all"},
+      {"kith update",
+       "kith update --check\nkith update blog\nkith update --all --schedule '0 4 * * *' --min-age "
+       "3d"},
       {"kith version", "kith version"},
   };
   return kExamples;

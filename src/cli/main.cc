@@ -55,6 +55,7 @@ struct Options {
   UiOptions ui;
   ReceiverOptions receiver;
   bool check = false;
+  bool updates = false;
   bool follow = false;
   bool all = false;
   LeaveOptions leave;
@@ -735,6 +736,22 @@ class CommandLine {
         ->add_option("--timeout", o.update.timeout_s, "Seconds in which the new version must start")
         ->capture_default_str()
         ->excludes(check);
+    update
+        ->add_option("--min-age", o.update.min_age,
+                     "Wait until a new image is this old, such as 3d")
+        ->excludes(check);
+    CLI::Option* schedule =
+        update
+            ->add_option_function<std::string>(
+                "--schedule", [&o](const std::string& cron) { o.update.schedule = cron; },
+                "Update at these times from now on, such as '0 4 * * *', or off")
+            ->excludes(check);
+    update->add_option("--timezone", o.update.timezone, "Of the schedule (default: UTC)")
+        ->needs(schedule);
+    update
+        ->add_flag("--unattended", o.update.unattended,
+                   "As a schedule does: retry no image, and reuse a registry's answer of today")
+        ->excludes(check, schedule);
   }
 
   void backup_commands() {
@@ -1030,8 +1047,9 @@ class CommandLine {
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
-    add_table(app_, "history", "List the last year's outages, with their causes",
-              [&o] { return show_history(o.agent(), o.shape()); });
+    add_table(app_, "history", "List the last year's outages, with their causes", [&o] {
+      return (o.updates ? show_update_history : show_history)(o.agent(), o.shape());
+    })->add_flag("--updates", o.updates, "List the updates and deploys instead");
     CLI::App* events = add_cut_table(app_, "events", "Show cluster events", [&o] {
       return show_events(o.agent(), o.follow, o.since, o.shape());
     });

@@ -6,12 +6,17 @@
 
 #include "base/json.h"
 #include "base/listed.h"
+#include "base/size_text.h"
+#include "base/time_text.h"
 #include "cli/projects/operations.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
+#include "io/loop.h"
+#include "projects/update_schedule.h"
 
 namespace kith {
 namespace {
@@ -55,8 +60,52 @@ void print_updates(const Json& images) {
                              counted(counts["current"], "image") + " up to date.\n");
 }
 
-std::string updates_route(const std::vector<std::string>& names) {
-  std::string target = "/kith/v1/updates?";
+constexpr const char* kUpdateSchedulesRoute = "/kith/v1/updates/schedules";
+
+void print_update_schedules(const Json& schedules) {
+  Table table({"PROJECT", "SCHEDULE", "MINIMUM AGE", "NEXT UPDATE"});
+  for (const Json& one : schedules)
+    table.add({text_at(one, "project"),
+               text_at(one, "cron") + " (" + text_at(one, "timezone") + ")",
+               count_at(one, "min_age_s") == 0
+                   ? "-"
+                   : span_text(std::chrono::seconds(count_at(one, "min_age_s"))),
+               from_now(field(one, {"next"}))});
+  print(schedules.empty() ? "No project is updated on a schedule.\n" : table.text());
+}
+
+std::string environment_value(const char* key) {
+  const char* value = std::getenv(key);
+  return value == nullptr ? "" : value;
+}
+
+Result<uint32_t> min_age_seconds(const std::string& text) {
+  constexpr int64_t kYearS = int64_t{366} * 86'400;
+  if (text.empty() || text == "0s") return 0;
+  const WallTime now = read_now().wall;
+  const auto then = parse_restore_time(text, now);
+  if (then && std::string_view("smhd").find(text.back()) != std::string_view::npos &&
+      (now.ms - then->ms) / 1000 <= kYearS)
+    return static_cast<uint32_t>((now.ms - then->ms) / 1000);
+  return fail("--min-age " + text + ": write a time of up to a year, such as 12h or 3d");
+}
+
+/// `asked` has all but the name.
+Status set_update_schedules(const AgentClient& agent, const std::vector<std::string>& names,
+                            UpdateSchedule asked) {
+  Json all;
+  for (const std::string& name : names.empty() ? std::vector<std::string>{kAllProjects} : names) {
+    asked.name = name;
+    const auto answer = agent.ask("POST", kUpdateSchedulesRoute, to_json(asked));
+    if (!answer) return fail(answer.error());
+    all = parse_json(*answer, SIZE_MAX).value_or(Json());
+  }
+  print_update_schedules(all);
+  return {};
+}
+
+std::string updates_route(const std::vector<std::string>& names, bool daily) {
+  std::string target = daily ? "/kith/v1/updates?daily=1&" : "/kith/v1/updates?";
   for (const std::string& name : names) target += "name=" + percent_encode(name) + "&";
   target.pop_back();
   return target;
@@ -91,8 +140,9 @@ Result<Operation> follow_update(const AgentClient& agent, const std::string& id)
 }
 
 /// With the registries' verdicts.
-Result<Json> checked_images(const AgentClient& agent, const std::vector<std::string>& names) {
-  const std::string target = updates_route(names);
+Result<Json> checked_images(const AgentClient& agent, const std::vector<std::string>& names,
+                            bool daily = false) {
+  const std::string target = updates_route(names, daily);
   const auto images = ask_list(agent, target);
   if (!images) return images;
   const auto answer = agent.ask("POST", target, dump(logins_for(*images)), std::chrono::hours(1));
@@ -100,7 +150,7 @@ Result<Json> checked_images(const AgentClient& agent, const std::vector<std::str
 }
 
 Status update_project(const AgentClient& agent, const std::string& name,
-                      const std::vector<Json>& images, bool named, const UpdateChoice& choice) {
+                      const std::vector<Json>& images, bool retries, const UpdateSchedule& choice) {
   std::string newer;
   bool can_move = false;
   for (const Json& one : images) {
@@ -117,15 +167,12 @@ Status update_project(const AgentClient& agent, const std::string& name,
                       ? " is up to date.\n"
                       : " has only local builds and images with a digest, and is left alone.\n")),
            Status{};
-  const auto variable = [](const char* key) {
-    const char* value = std::getenv(key);
-    return percent_encode(value == nullptr ? "" : value);
-  };
-  const std::string route = "/kith/v1/projects/update?name=" + percent_encode(name) +
-                            "&watch=" + std::to_string(choice.watch_s) +
-                            "&timeout=" + std::to_string(choice.timeout_s) +
-                            "&retry=" + (named ? "1" : "0") + "&home=" + variable("HOME") +
-                            "&docker_config=" + variable("DOCKER_CONFIG") + newer;
+  const std::string route =
+      "/kith/v1/projects/update?name=" + percent_encode(name) +
+      "&watch=" + std::to_string(choice.watch_s) + "&timeout=" + std::to_string(choice.timeout_s) +
+      "&min_age=" + std::to_string(choice.min_age_s) + "&retry=" + (retries ? "1" : "0") +
+      "&home=" + percent_encode(choice.home) +
+      "&docker_config=" + percent_encode(choice.docker_config) + newer;
   Result<std::string> begun;
   await_late_news([&] {
     begun = agent.ask("POST", route);
@@ -146,11 +193,10 @@ Status update_project(const AgentClient& agent, const std::string& name,
                 (ended->state == Operation::State::kUndone ? ". The old version runs again" : ""));
   std::vector<std::string> tags;
   for (const auto& [tag, image] : order.pulled.newer) tags.push_back(tag);
-  print(tags.empty()
-            ? name + " is up to date.\n"
-            : name + " runs the new " + listed(tags) + ". For a day, `kith snapshot restore " +
-                  name + " " + std::string(kPointIdPrefix) + std::to_string(order.point) +
-                  "` brings back the old version with its data.\n");
+  if (order.point != 0)
+    print(name + " runs the new " + listed(tags) + ". For a day, `kith snapshot restore " + name +
+          " " + std::string(kPointIdPrefix) + std::to_string(order.point) +
+          "` brings back the old version with its data.\n");
   return {};
 }
 
@@ -160,7 +206,22 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
                     const UpdateChoice& choice) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
   if (names.empty() && !choice.all) return fail_with("name a project, or add --all or --check");
-  const auto images = checked_images(agent, names);
+  const auto min_age = min_age_seconds(choice.min_age);
+  if (!min_age) return fail_with(min_age.error());
+  const std::string cron = choice.schedule.value_or("off");
+  if (cron.empty()) return fail_with("--schedule: write a time such as '0 4 * * *', or off");
+  const UpdateSchedule asked{.cron = cron == "off" ? "" : cron,
+                             .timezone = choice.timezone,
+                             .min_age_s = *min_age,
+                             .watch_s = choice.watch_s,
+                             .timeout_s = choice.timeout_s,
+                             .home = environment_value("HOME"),
+                             .docker_config = environment_value("DOCKER_CONFIG")};
+  if (choice.schedule) {
+    const Status set = set_update_schedules(agent, names, asked);
+    return set ? 0 : fail_with(set.error());
+  }
+  const auto images = checked_images(agent, names, choice.unattended);
   if (!images) return fail_with(images.error());
   std::map<std::string, std::vector<Json>> projects;
   int status = 0;
@@ -172,17 +233,41 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
                          " is a service. Update it with `kith deploy` or `docker service update`");
   if (projects.empty() && status == 0) print("No protected host has such a project.\n");
   for (const auto& [name, own] : projects)
-    if (const Status done =
-            update_project(agent, name, own, std::ranges::count(names, name) != 0, choice);
+    if (const Status done = update_project(
+            agent, name, own, !choice.unattended && std::ranges::count(names, name) != 0, asked);
         !done)
       status = fail_with(done.error());
   return status;
+}
+
+int show_update_history(const AgentClient& agent, Format format) {
+  const auto entries = ask_list(agent, "/kith/v1/updates/history");
+  if (!entries) return fail_with(entries.error());
+  if (format == Format::kJson) return report_json(*entries);
+  if (entries->empty()) print("No update or deploy was recorded.\n");
+  for (const Json& one : *entries) {
+    const std::string error = text_at(one, "error");
+    print(local_time_text(WallTime{count_at(one, "began_ms")}) + "\n  " +
+          one_line("The " + text_at(one, "kind") + " of " + text_at(one, "project") + " on " +
+                       text_at(one, "host") + ": " + text_at(one, "result") +
+                       (error.empty() ? "" : ", because " + error),
+                   kWarningWidth, format) +
+          "\n");
+    Table table({"IMAGE", "ID"});
+    for (const auto& image : field(one, {"images"}).items())
+      table.add({image.key(), text_of(&image.value())});
+    print(table.indented());
+  }
+  return 0;
 }
 
 int check_updates(const AgentClient& agent, const std::vector<std::string>& names, Format format) {
   const auto checked = checked_images(agent, names);
   if (!checked) return fail_with(checked.error());
   format == Format::kJson ? void(report_json(*checked)) : print_updates(*checked);
+  if (const Json schedules = ask_list(agent, kUpdateSchedulesRoute).value_or(Json());
+      format != Format::kJson && !schedules.empty())
+    print("\n"), print_update_schedules(schedules);
   std::map<std::string, std::string> errors;
   for (const Json& one : *checked)
     if (text_at(one, "state") == "unknown") errors[text_at(one, "image")] = text_at(one, "error");

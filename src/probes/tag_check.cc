@@ -6,12 +6,14 @@
 namespace kith {
 
 TagCheck::TagCheck(Loop& loop, Cluster& cluster, std::vector<NodeEntry> hosts,
-                   std::vector<ImageUse*> uses, std::string login, std::function<void()> done)
+                   std::vector<ImageUse*> uses, std::string login, Answers& answers,
+                   std::function<void()> done)
     : hosts_(std::move(hosts)),
       uses_(std::move(uses)),
       logins_{std::move(login)},
       done_(std::move(done)),
-      lookups_(loop, cluster, uses_.front()->image) {
+      lookups_(loop, cluster, uses_.front()->image),
+      answers_(answers) {
   // The engine of a host that runs the image knows its registry's address and certificate.
   std::ranges::stable_partition(hosts_, [&](const NodeEntry& node) {
     return std::ranges::count(uses_, node.view.id, &ImageUse::host) != 0;

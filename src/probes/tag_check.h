@@ -14,10 +14,13 @@ namespace kith {
 /// once. Destroying it cancels the check.
 class TagCheck {
  public:
-  /// `uses` outlive it, and each has a pin. `hosts` is not empty. `done` is never called from
-  /// inside the constructor, and may destroy the check.
+  /// By reference. It adds to them, and does not ask again for one that is there.
+  using Answers = std::map<std::string, RegistryAnswer>;
+
+  /// `uses` and `answers` outlive it, and each has a pin. `hosts` is not empty. `done` is never
+  /// called from inside the constructor, and may destroy the check.
   TagCheck(Loop& loop, Cluster& cluster, std::vector<NodeEntry> hosts, std::vector<ImageUse*> uses,
-           std::string login, std::function<void()> done);
+           std::string login, Answers& answers, std::function<void()> done);
 
  private:
   void judge();
@@ -31,7 +34,7 @@ class TagCheck {
   std::function<void()> done_;
   ImageLookups lookups_;
   std::map<std::string, KnownDigests> images_;  ///< by the pin's key
-  std::map<std::string, RegistryAnswer> answers_;
+  Answers& answers_;
   size_t inspections_ = 0;  ///< under way
 };
 

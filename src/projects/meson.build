@@ -5,4 +5,5 @@ projects_sources = files('device_check.cc', 'lifecycle.cc', 'places.cc', 'projec
   'operations/drill_plan.cc', 'operations/drill_record.cc', 'operations/operation.cc', 'operations/operation_report.cc',
   'operations/overlap.cc', 'operations/plans.cc', 'operations/runner.cc', 'operations/steps_command.cc', 'operations/steps_drill.cc',
   'operations/steps_move.cc', 'operations/steps_restore.cc', 'operations/steps_services.cc', 'operations/steps_update.cc',
-  'operations/update_plan.cc', 'promotions.cc', 'starts.cc')
+  'operations/update_plan.cc', 'promotions.cc', 'starts.cc',
+  'update_log.cc', 'update_schedule.cc')

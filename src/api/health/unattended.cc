@@ -4,6 +4,7 @@
 
 #include "alerts/delivery/alert_state.h"
 #include "api/health/faults.h"
+#include "api/images/update_duties.h"
 #include "base/json.h"
 #include "base/time_text.h"
 #include "probes/cluster_view.h"
@@ -41,7 +42,7 @@ std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
   };
   for (const auto& part :
        {operation_symptoms(operations_of(cluster), health), snapshot_symptoms(cluster, now),
-        schedule_symptoms(cluster, now), alert_symptoms(cluster)})
+        schedule_symptoms(cluster, now), update_symptoms(cluster), alert_symptoms(cluster)})
     out.insert(out.end(), part.begin(), part.end());
   return out;
 }

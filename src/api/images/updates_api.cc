@@ -16,6 +16,8 @@ namespace {
 
 constexpr size_t kMaxLoginsBytes = size_t{1} << 20;
 constexpr size_t kTagsAtOnce = 8;
+/// Less than a day, so that the next run of a daily schedule asks again.
+constexpr Duration kDailyAnswerLasts = std::chrono::hours(22);
 
 Result<std::vector<ImageUse>> uses_asked_for(const ExchangePtr& exchange, Cluster& cluster) {
   std::vector<std::string> names;
@@ -56,6 +58,8 @@ class UpdatesApi::Check {
  public:
   using Done = std::function<void(const std::vector<ImageUse>&)>;
 
+  TagCheck::Answers answers;
+
   Check(Loop& loop, Cluster& cluster, std::vector<ImageUse> uses,
         std::map<std::string, std::string> logins, Done done)
       : loop_(loop),
@@ -79,7 +83,7 @@ class UpdatesApi::Check {
       auto next = waiting_.extract(waiting_.begin());
       const std::string login = logins_[next.mapped().front()->image];
       running_.try_emplace(next.key(), loop_, cluster_, hosts_, std::move(next.mapped()), login,
-                           [this, tag = next.key()] {
+                           answers, [this, tag = next.key()] {
                              running_.erase(tag);
                              advance();
                            });
@@ -112,11 +116,19 @@ void UpdatesApi::handle(const ExchangePtr& exchange) {
     if (checks_.size() >= kMaxChecks)
       return exchange->send_error(503, "too many checks for updates are under way. Try again");
     const auto at = checks_.emplace(checks_.end());
-    *at = std::make_unique<Check>(loop_, cluster_, std::move(*uses), std::move(*logins),
-                                  [this, at, exchange](const std::vector<ImageUse>& checked) {
-                                    send_uses(exchange, checked);
-                                    checks_.erase(at);
-                                  });
+    const bool daily = query_of(exchange, "daily") == "1";
+    const auto done = [this, at, exchange, daily](const std::vector<ImageUse>& checked) {
+      for (const auto& [reference, known] : (*at)->answers)
+        if (daily && !known.digest.empty()) daily_.try_emplace(reference, read_now().mono, known);
+      send_uses(exchange, checked);
+      checks_.erase(at);
+    };
+    *at = std::make_unique<Check>(loop_, cluster_, std::move(*uses), std::move(*logins), done);
+    std::erase_if(daily_, [](const auto& one) {
+      return read_now().mono > one.second.first + kDailyAnswerLasts;
+    });
+    for (const auto& [reference, known] : daily_)
+      if (daily) (*at)->answers[reference] = known.second;
     (*at)->advance();
   };
   exchange->collect(kMaxLoginsBytes, guard_(answer));

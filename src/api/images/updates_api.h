@@ -7,6 +7,7 @@
 #include "cluster/host_calls.h"
 #include "io/http_server.h"
 #include "io/loop.h"
+#include "probes/tag_check.h"
 
 namespace kith {
 
@@ -28,6 +29,8 @@ class UpdatesApi {
   Loop& loop_;
   Cluster& cluster_;
   std::list<std::unique_ptr<Check>> checks_;
+  /// For scheduled updates, which ask for each tag once a day.
+  std::map<std::string, std::pair<Instant, RegistryAnswer>> daily_;
   CallbackGuard guard_;
 };
 

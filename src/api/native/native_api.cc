@@ -102,6 +102,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       logs_(loop, cluster),
       images_(loop, cluster),
       updates_(loop, cluster),
+      update_duties_(loop, cluster),
       storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),
       copies_(cluster, std::bind_front(&NativeApi::forward, this)),
       operations_(loop, cluster, std::bind_front(&NativeApi::forward, this)),

@@ -5,6 +5,7 @@
 #include "api/alerts/alerts_api.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/update_duties.h"
 #include "api/images/updates_api.h"
 #include "api/logs/log_stream.h"
 #include "api/native/admission_api.h"
@@ -101,6 +102,8 @@ class NativeApi {
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
   void updates(const Call& call) { updates_.handle(call.exchange); }
+  void update_schedules(const Call& call) { update_duties_.schedules(call.exchange); }
+  void update_history(const Call& call) { update_duties_.history(call.exchange); }
   void probe_storage(const Call& call) { storage_.probe(call.exchange); }
   void compare_storage(const Call& call) { storage_.compare(call.exchange); }
   void match_storage(const Call& call) { storage_.match(call.exchange); }
@@ -169,6 +172,7 @@ class NativeApi {
   LogStreams logs_;
   ImageResolver images_;
   UpdatesApi updates_;
+  UpdateDuties update_duties_;
   StorageApi storage_;
   CopiesApi copies_;
   OperationsApi operations_;

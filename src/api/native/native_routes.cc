@@ -130,6 +130,9 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/images/resolve", kAdmin}, &NativeApi::resolve_image},
       {{"GET", "/kith/v1/updates", kAdmin}, &NativeApi::updates},
       {{"POST", "/kith/v1/updates", kAdmin}, &NativeApi::updates},
+      {{"GET", "/kith/v1/updates/schedules", kAdmin}, &NativeApi::update_schedules},
+      {{"POST", "/kith/v1/updates/schedules", kAdmin}, &NativeApi::update_schedules},
+      {{"GET", "/kith/v1/updates/history", kAdmin}, &NativeApi::update_history},
   };
   return kRows;
 }

@@ -190,22 +190,24 @@ void OperationsApi::last_drill(const ExchangePtr& exchange) const {
 }
 
 void OperationsApi::update(const ExchangePtr& exchange) {
-  constexpr int kLongestWaitS = 86'400;
   UpdateOrder asked{.member = query_of(exchange, "name"),
                     .home = query_of(exchange, "home"),
                     .docker_config = query_of(exchange, "docker_config"),
                     .retries = query_of(exchange, "retry") == "1"};
   for (const auto& [key, value] : exchange->request().query)
     if (key == "image") asked.tags.insert(value);
+  asked.min_age =
+      std::chrono::seconds(std::max(0, std::atoi(query_of(exchange, "min_age").c_str())));
   Duration patience = Operation{}.patience;
   for (const auto& [key, span] : {std::pair("watch", &asked.watch), {"timeout", &patience}}) {
     const std::string text = query_of(exchange, key);
     const int seconds = std::atoi(text.c_str());
     if (text.empty()) continue;
-    if (std::to_string(seconds) != text || seconds < 1 || seconds > kLongestWaitS)
+    if (std::to_string(seconds) != text || seconds < 1 ||
+        std::cmp_greater(seconds, kLongestUpdateWaitS))
       return exchange->send_error(400, key + (": '" + text) +
                                            "' is no number of seconds from 1 to " +
-                                           std::to_string(kLongestWaitS));
+                                           std::to_string(kLongestUpdateWaitS));
     *span = std::chrono::seconds(seconds);
   }
   const ClusterView view = cluster_view(cluster_);

@@ -29,6 +29,7 @@ const LAPSES: Record<string, string> = {
   operation_failed: "an operation failed",
   operation_stalled: "an operation is stuck",
   operation_unreadable: "an operation is stuck",
+  update_skipped: "a scheduled update was not done",
   update_undone: "an update was undone",
   no_curl: "a host cannot send alerts",
 };

@@ -78,14 +78,13 @@ struct UpdateWork {
     kStop,
     kUp,
     kLook,      ///< gives a WatchedProject
-    kReadLog,   ///< the same, with the log of `container`
+    kReadLog,   ///< the same, with the log of UpdateOrder::culprit
     kRestore,   ///< begins the restore of UpdateOrder::point
     kGiveBack,  ///< the old containers' tags, and starts them. Gives a note for the user.
   };
   Job job;
   UpdateOrder order;
   Duration patience;
-  std::string container = {};
 };
 /// Of the standby that has all that was written to the item's part before `written`. Gives a
 /// PointAnswer.

@@ -42,8 +42,8 @@ std::string way_back(const UpdateOrder& order) {
          "` brings back the old version with its data";
 }
 
-UpdateWork update_work(const Turn& turn, UpdateWork::Job job, const std::string& container = {}) {
-  return {job, turn.operation.update, turn.operation.patience, container};
+UpdateWork update_work(const Turn& turn, UpdateWork::Job job) {
+  return {job, turn.operation.update, turn.operation.patience};
 }
 
 /// Repeats a job that may work later, until Operation::patience is over.
@@ -128,7 +128,7 @@ class Watcher {
 
   Next failure(const std::string& why, const std::string& container = {}) {
     if (old_) return Fail{"the old version does not run either: " + why};
-    order_.log = container;
+    order_.culprit = container;
     return Fail{why};
   }
 
@@ -273,11 +273,19 @@ Next advance(const Pull& /*step*/, Turn& turn) {
                                    : fail(turn.answer->error());
   if (!pulled) return Fail{pulled.error().message};
   order.pulled = *pulled;
-  if (pulled->newer.empty()) return Fail{{}, Operation::State::kFinished};
   const auto has_run = [&](const auto& one) { return order.rejected.contains(one.second); };
-  if (!order.retries && std::ranges::all_of(pulled->newer, has_run))
-    return Fail{"the update to its newest image has been undone before. `kith update " +
-                order.member + "` tries it again"};
+  const Duration age = std::chrono::milliseconds(
+      std::clamp<int64_t>(turn.view.now.wall.ms - pulled->built.ms, 0, int64_t{1} << 42));
+  const std::string why = pulled->newer.empty() ? " is up to date."
+                          : !order.retries && std::ranges::all_of(pulled->newer, has_run)
+                              ? " is left alone, because the update to its newest image has been "
+                                "undone before. `kith update " +
+                                    order.member + "` tries it again."
+                          : age < order.min_age
+                              ? " waits, because its new image is only " + span_text(age) + " old."
+                              : "";
+  if (!why.empty())
+    return turn.operation.add_note(order.member + why), Fail{{}, Operation::State::kFinished};
   return Done{};
 }
 
@@ -341,7 +349,7 @@ Next advance(const Examine& /*step*/, Turn& turn) {
   if (order.point == 0) return Done{};
   if (auto next = was_disturbed(turn) && !turn.answer ? await_containers_back(turn) : std::nullopt)
     return std::move(*next);
-  if (!turn.answer) return update_work(turn, UpdateWork::Job::kReadLog, order.log);
+  if (!turn.answer) return update_work(turn, UpdateWork::Job::kReadLog);
   const auto found = from_json_text<WatchedProject>(turn.answer->value_or(""), "the containers");
   order.log = found ? found->log : "";
   order.migrated = !found || has_new_image(*found, order.pulled) ||

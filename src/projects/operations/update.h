@@ -13,6 +13,7 @@
 namespace kith {
 
 constexpr size_t kMaxUpdateLog = 1500;  ///< bytes
+constexpr uint32_t kLongestUpdateWaitS = 86'400;
 
 /// Of a pull.
 struct PulledImages {
@@ -20,6 +21,7 @@ struct PulledImages {
   std::set<std::string> ailing = {};              ///< those that were failing already
   std::set<std::string> old_images = {};          ///< each service, with its image's ID
   std::map<std::string, std::string> newer = {};  ///< by tag, the ID that no container has
+  WallTime built = {};                            ///< the youngest of those
   bool operator==(const PulledImages&) const = default;
 };
 
@@ -29,6 +31,7 @@ struct UpdateOrder {
   std::string home = {};            ///< the user's, for Compose
   std::string docker_config = {};   ///< the folder with the user's logins
   Duration watch = std::chrono::minutes(2);
+  Duration min_age = {};
   bool retries = false;                 ///< also an image that it has run
   std::set<std::string> rejected = {};  ///< the IDs of the last update
   std::vector<DrillPort> ports = {};
@@ -39,7 +42,8 @@ struct UpdateOrder {
   WallTime started = {};        ///< the new version
   bool migrated = false;        ///< the undo has to restore the point
   std::string taken_from = {};  ///< the host that was the primary before
-  std::string log = {};         ///< the last lines of the container that has failed
+  std::string culprit = {};     ///< the container that has failed, if the watch knows it
+  std::string log = {};         ///< its last lines
   bool operator==(const UpdateOrder&) const = default;
 };
 
@@ -49,7 +53,7 @@ struct WatchedContainer {
   std::string service = {};
   std::string image = {};  ///< its ID
   bool runs = false;
-  bool restarting = false;
+  bool restarting = false;  ///< or it has exited and been restarted in the last seconds
   std::string health = {};  ///< Docker's word
   int exit_code = 0;
   int restarts = 0;

@@ -1,6 +1,7 @@
 """Updates that undo themselves, with a real registry: docs/guides/updates.md."""
 
 import json
+import time
 
 import versions
 from cases import case
@@ -64,9 +65,9 @@ class Shop(Homelab):
         self.primary.kith.call("POST", f"/kith/v1/projects/update?name=shop&retry=1&watch=40&timeout=60&image={APP}"
                                        f"&home={self.primary.dir}/home")
 
-    def faults(self):
+    def faults(self, code="update_undone"):
         return [symptom for one in self.primary.kith.get("/kith/v1/faults") for symptom in one["symptoms"]
-                if symptom["code"] == "update_undone"]
+                if symptom["code"] == code]
 
 
 @case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
@@ -90,7 +91,7 @@ def a_failing_image_gives_way_to_the_old_one_with_every_row(lab):
 
     running = starts(home.primary)
     assert "left alone" in home.run(home.primary, "kith update wiki")
-    assert "has been undone before" in home.refused(home.primary, "kith update --all")
+    assert "has been undone before" in home.run(home.primary, "kith update --all")
     home.compose("shop", "up -d app")
     assert starts(home.primary) == running and running["wiki-app-1"] == before["wiki-app-1"]
 
@@ -101,7 +102,7 @@ def a_failing_image_gives_way_to_the_old_one_with_every_row(lab):
     home.run(home.primary, said.split("`")[1] + " --yes")
     home.wait_page(8001, "version 1")
     home.compose("shop", "up -d app")
-    assert home.inside("echo $VERSION") == "1" and "has been undone before" in home.refused(home.primary, "kith update --all")
+    assert home.inside("echo $VERSION") == "1" and "has been undone before" in home.run(home.primary, "kith update --all")
 
 
 @case(hosts=2, needs=(versions.compose,), agents=False, seconds=600)
@@ -149,6 +150,44 @@ def an_update_that_could_not_be_undone_changes_nothing(lab):
     assert "volumes.points_percent" in refusal()
 
 
+@case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
+def a_schedule_updates_once_asks_for_a_tag_once_and_reports_what_it_could_not_do(lab):
+    home = Shop(lab)
+    for name in ("blog", "news"):
+        home.up(name, {"app": service(image=APP)})
+    home.protect_all()
+    home.publish(2)
+    assert "more than once a day" in home.refused(home.primary, "kith update --all --schedule '0 * * * *'")
+    assert "is no protected host" in home.refused(home.primary, "kith update shpo --schedule '0 4 * * *'")
+    assert "such as 12h or 3d" in home.refused(home.primary, "kith update shop --min-age soon")
+    assert "shop waits, because its new image is only" in home.run(home.primary, "kith update shop --min-age 3d")
+
+    def schedule(name):
+        soon = time.gmtime(time.time() + 65)
+        return home.run(home.standby, f"kith update {name} --schedule '{soon.tm_min} {soon.tm_hour} * * *' --watch 1")
+
+    def checks():
+        return sum(home.registry.count(host, "/v2/base/manifests/1 HTTP") for host in lab)
+
+    def history():
+        return [(one["project"], one["result"], *one["images"]) for one in home.standby.kith.get("/kith/v1/updates/history")]
+
+    home.run(home.primary, "kith update news --schedule off")
+    before = checks()
+    home.run(home.primary, "kith update --check shop")
+    once, said = checks() - before, schedule("--all")
+    assert "blog" in said and "news" not in said, said
+    wait_for(lambda: history() == [("shop", "finished", APP), ("blog", "finished", APP)], 200, "both are updated", every=1)
+    assert checks() == before + 2 * once and home.get(8001).strip() == "version 2"
+    assert home.run(home.primary, "docker exec news-app-1 sh -c 'echo $VERSION'").strip() == "1"
+    assert "The update of shop on h1: finished" in home.run(home.standby, "kith history --updates")
+
+    home.edit(home.primary, "news/compose.yaml", "unless-stopped", "always")
+    schedule("news")
+    (fault,) = wait_for(lambda: home.faults("update_skipped"), 120, "the fault shows", every=1)
+    assert "created from other Compose files" in fault["output"], fault
+
+
 def update_a_project_of_many_kinds(lab):
     home, job = Shop(lab, env_file=["app.env"]), f"{AT}/job:latest"
     home.publish(1, image=job)
@@ -174,8 +213,8 @@ def update_a_project_of_many_kinds(lab):
     home.wait_protected(home.primary)
     home.publish(4)
     home.run(home.primary, "cd shop; docker compose pull -q side; docker compose up -d --no-deps side")
-    home.run(home.primary, "kith update shop --watch 26")
-    assert home.inside("cat /rows/job /rows/schema").split() == ["3", "4"]
+    said = home.run(home.primary, "kith update shop --watch 26")
+    assert (found := home.inside("cat /rows/job /rows/schema").split()) == ["3", "4"], (found, said)
 
 
 @case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
