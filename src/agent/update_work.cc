@@ -160,14 +160,25 @@ class UpdateJob {
   }
 
   /// Those that run, and all that they depend on. `docker compose up` starts these.
-  [[nodiscard]] std::vector<const OwnContainer*> in_use() const {
+  [[nodiscard]] std::vector<std::string> services_in_use(const Json& config) const {
+    std::vector<std::string> out;
+    const auto add = [&](const std::string& service) {
+      if (std::ranges::count(out, service) == 0) out.push_back(service);
+    };
+    for (const OwnContainer& one : containers_)
+      if (one.read.active()) add(one.read.service);
+    for (size_t done = 0; done < out.size();)
+      for (const auto& other :
+           field(config, {"services", out[done++].c_str(), "depends_on"}).items())
+        add(other.key());
+    return out;
+  }
+
+  [[nodiscard]] std::vector<const OwnContainer*> in_use(const Json& config) const {
+    const std::vector<std::string> services = services_in_use(config);
     std::vector<const OwnContainer*> out;
     for (const OwnContainer& one : containers_)
-      if (one.read.active()) out.push_back(&one);
-    for (size_t i = 0; i < out.size(); ++i)
-      for (const OwnContainer& other : containers_)
-        if (needs(out[i]->read, other.read) && std::ranges::count(out, &other) == 0)
-          out.push_back(&other);
+      if (std::ranges::count(services, one.read.service) != 0) out.push_back(&one);
     return out;
   }
 
@@ -181,7 +192,7 @@ class UpdateJob {
     const auto hashes =
         compose({"--profile=*", "config", "--hash=*"}, work_.patience, dump(*config));
     if (!hashes) return fail(hashes.error());
-    for (const OwnContainer* one : in_use()) {
+    for (const OwnContainer* one : in_use(*config)) {
       const Json& service = field(*config, {"services", one->read.service.c_str()});
       if (service.is_null())
         return fail("its Compose files do not have the service of " + one->read.name +
@@ -201,7 +212,6 @@ class UpdateJob {
   Result<std::string> pull() const {
     if (!one_off_.empty())
       return fail(one_off_ + " runs on its data. Try again when that has ended");
-    if (in_use().empty()) return fail("it is stopped. Start it, or update it with Docker Compose");
     const auto config = read_config();
     if (!config) return fail(config.error());
     PulledImages out;
@@ -212,26 +222,32 @@ class UpdateJob {
       if (seen.restarting || (seen.runs && seen.health == "unhealthy"))
         out.ailing.insert(seen.service);
     }
+    if (out.replicas.empty())
+      return fail("it is stopped. Start it, or update it with Docker Compose");
     std::vector<std::string> words = {"pull", "--quiet", "--policy=always", "--"};
     std::map<std::string, std::string> before;  // by tag
-    for (const OwnContainer* one : in_use()) {
-      const std::string& tag = one->read.image.name;
-      const std::string now = image_of(tag);
-      if (order_.tags.contains(tag) &&
-          !field(*config, {"services", one->read.service.c_str()}).contains("build")) {
-        words.push_back(one->read.service);
-        before[tag] = now;
-      } else if (!now.empty() && now != one->watched().image) {
+    // A job's container may have been pruned.
+    for (const std::string& name : services_in_use(*config)) {
+      const Json& service = field(*config, {"services", name.c_str()});
+      const std::string tag = ImageName::parse(text_at(service, "image")).tagged();
+      if (!order_.tags.contains(tag) || service.contains("build")) continue;
+      words.push_back(name);
+      before[tag] = image_of(tag);
+    }
+    for (const OwnContainer* one : in_use(*config))
+      if (const std::string& tag = one->read.image.name, now = image_of(tag);
+          !before.contains(tag) && !now.empty() && now != one->watched().image)
         return fail("the update would also give " + one->read.name + " the image that " + tag +
                     " names now, which is not from a registry. Run `docker compose up -d` in " +
                     one->read.folder + " first");
-      }
-    }
     const auto pulled = before.empty() ? std::string() : compose(words, kToPullImages);
-    for (const OwnContainer* one : in_use())
-      if (const std::string& tag = one->read.image.name; before.contains(tag))
-        if (const std::string now = image_of(tag); !now.empty() && now != one->watched().image)
-          out.newer[tag] = now;
+    for (const auto& [tag, image] : before) {
+      const auto lacks_it = [&, &name = tag, now = image_of(tag)](const OwnContainer* one) {
+        return one->read.image.name == name && one->watched().image != now;
+      };
+      if (image_of(tag) != image || std::ranges::any_of(in_use(*config), lacks_it))
+        out.newer[tag] = image_of(tag);
+    }
     for (const auto& [tag, image] : out.newer)
       out.built = std::max(
           out.built, parse_image_info(agent_.ask("GET", "/images/" + image + "/json").value_or(""))
@@ -338,9 +354,9 @@ class UpdateJob {
             !order_.pulled.old_images.contains(image_of_service(one.watched())))
           return fail("its old containers are not back yet");
       }
+      if (own.empty()) continue;  // the restore has brought back what it meant
       const auto other = other_user_of(tag);
-      if (!other || own.empty())
-        return other ? fail("its old containers are not back yet") : fail(other.error());
+      if (!other) return fail(other.error());
       const std::string image = own.size() > 1     ? newer
                                 : other->is_null() ? *own.begin()
                                                    : text_at(*other, "Image");

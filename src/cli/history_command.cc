@@ -1,23 +1,13 @@
-#include <array>
-#include <ctime>
-
 #include "base/json.h"
 #include "base/size_text.h"
 #include "base/write_loss.h"
 #include "cli/report.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 
 namespace kith {
 namespace {
-
-std::string local_time_text(int64_t ms) {
-  const auto seconds = static_cast<std::time_t>(ms / 1000);
-  std::tm parts{};
-  localtime_r(&seconds, &parts);
-  std::array<char, 64> out{};
-  return {out.data(), std::strftime(out.data(), out.size(), "%F %T %Z", &parts)};
-}
 
 /// To the second for ten minutes.
 std::string outage_span(int64_t ms) {
@@ -43,7 +33,7 @@ void print_incident(const Json& incident, Format format) {
   const int64_t began = count_at(incident, "began_ms");
   const bool lasts = field(incident, {"ended_ms"}).is_null();
   const int64_t length = count_at(incident, "ended_ms") - began;
-  print(local_time_text(began) +
+  print(local_time_text({began}) +
         (lasts         ? ", not over yet"
          : length == 0 ? ""
                        : ", for " + outage_span(length)) +

@@ -212,7 +212,7 @@ def update_a_project_of_many_kinds(lab):
 
     home.wait_protected(home.primary)
     home.publish(4)
-    home.run(home.primary, "cd shop; docker compose pull -q side; docker compose up -d --no-deps side")
+    home.run(home.primary, "cd shop; docker compose pull -q side; docker compose up -d --no-deps side; docker rm shop-job-1")
     said = home.run(home.primary, "kith update shop --watch 26")
     assert (found := home.inside("cat /rows/job /rows/schema").split()) == ["3", "4"], (found, said)
 
