@@ -241,10 +241,16 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
         home.wait_update(step)
         home.cut_power(first)
         home.primary, home.standby = second, first
+        if step == "start":  # only that host has the restored data
+            wait_for(lambda: home.projects(second)["shop"]["fate"] == "left", 60, "shop is left", every=0.5)  # noqa: B023
+            home.boot(first)
+            wait_for(lambda: home.run(second, f"kith move --all {first.name} --yes"), 120, "the move", every=2)  # noqa: B023
+            home.primary = first
         home.wait_update("its end")
         home.wait_page(8001, "version 1")
         assert f"row {number}" in home.inside("cat /rows/log") and home.inside("cat /rows/schema") == "1", step
-        assert any(one["digest"] for one in unit_record(second)["projects"]["shop"]["images"])
-        home.boot(first)
-        home.registry.serve(first)
-        home.wait_protected(second, timeout=180)
+        if home.primary is second:
+            assert any(one["digest"] for one in unit_record(second)["projects"]["shop"]["images"])
+            home.boot(first)
+            home.registry.serve(first)
+            home.wait_protected(second, timeout=180)
