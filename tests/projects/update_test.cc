@@ -42,9 +42,12 @@ struct Updating : Home {
     if (asked.job == Job::kRestore) {
       restored_after = now.mono - started, is_new = false;
       restores
-          .emplace_back(Operation{
-              .kind = Operation::Kind::kRestore, .state = State::kFinished, .started = now.wall})
-          .restore = {.record = {.snapshot = "point-7", .member = "mail"}, .defined = true};
+          .emplace_back(Operation{.project = unit->name,
+                                  .kind = Operation::Kind::kRestore,
+                                  .state = State::kFinished,
+                                  .started = now.wall})
+          .restore = {.record = {.project = unit->name, .snapshot = "point-7", .member = "mail"},
+                      .defined = true};
     }
     WatchedProject found{{{"mail-app-1", "app", is_new ? "new" : "old", true, false, "", 0, 0, 1},
                           {"mail-backup-1", "backup", "same", true, false, "", 0, 0, 1}}};
@@ -155,6 +158,22 @@ TEST_CASE_FIXTURE(Updating, "update: a watch that was held up for hours reverts 
   now.wall.ms += 3 * 3'600'000;
   CHECK(run(stored, true).state == State::kFailed);
   CHECK(!restored_after);
+}
+
+TEST_CASE_FIXTURE(Updating, "update: one whose project was left does not refuse the way back") {
+  Operations known{.all = {run(planned(), false, "watch")}, .reachable = {kNas}};
+  known.all.front().id = "u1";
+  CHECK(!known.check(Activity::kMove, unit->name));
+  serve_on(kNuc, kNas);
+  make_mail(Fate::kLeft);
+  ClusterView seen = view();
+  CHECK(!take_over_update(known.all.front(), seen));
+  seen.self = kNas;
+  seen.operations.reachable = {kNas};
+  op::Runner runner(known.all.front(), true, now.mono);
+  known.all = {std::get<op::Runner::Store>(runner.advance(seen)).record};
+  CHECK(known.all.front().active());
+  CHECK(known.check(Activity::kMove, unit->name));
 }
 
 TEST_CASE_FIXTURE(Updating, "update: a young image waits, and stops nothing") {

@@ -62,6 +62,8 @@ Overlap rule_for(const Operation& present, Activity activity) {
     if (restore.record.phase == RestoreRecord::Phase::kStarting)
       return rule_for(Present::kRestoreChecks, activity);
   }
+  // A failover may have left its project on the first host, and only a move brings that back.
+  if (activity == Activity::kMove && !present.update.taken_from.empty()) return Overlap::kAllowed;
   if (present.kind == Operation::Kind::kUpdate && present.state == Operation::State::kUndoing)
     return rule_for(Present::kUpdateUndoes, activity);
   return rule_for(static_cast<Present>(present.kind), activity);
@@ -174,6 +176,7 @@ std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
   std::vector<Operation> out;
   for (const Operation& one : all)
     if (one.project == begun.project && one.id != begun.within &&
+        (one.kind != Operation::Kind::kMove || begun.update.taken_from.empty()) &&
         ((one.state == Operation::State::kFailed && makes_obsolete(begun, one)) ||
          (one.active() && rule_for(one, activity_of(begun.kind)) != Overlap::kAllowed)))
       out.push_back(one);

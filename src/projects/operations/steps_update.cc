@@ -256,6 +256,8 @@ std::optional<Next> guard_update(Turn& turn) {
   if (turn.project.set->primary != turn.view.self ||
       turn.project.set->phase != CopySet::Phase::kServing || part == nullptr ||
       part->state == PartFate::State::kLeft) {
+    if (turn.project.set->primary != turn.view.self)
+      operation.update.taken_from = operation.owner_name;
     turn.memory = {turn.view.now.mono};
     return Wait{"waiting for the project to run on a host"};
   }
