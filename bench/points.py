@@ -99,7 +99,7 @@ def listing(asked: argparse.Namespace) -> Iterator[Target]:
         for number in range(PROJECTS):
             home.up(f"p{number}", {"app": service(network_mode="none", volumes=["./data:/data"])})
         protect(home)
-        wait_for(lambda: all(one["points"] for one in home.primary.kith.get("/kith/v1/points")["projects"]), 180, "all have points", every=1)
+        wait_for(lambda: all(one["points"] for one in home.primary.kith.get("/kith/v1/points")["projects"]), 180, "points", every=1)
         times = [timed(lambda: home.primary.cli("snapshot", "ls", check=False)) for _ in range(asked.turns)]
     yield f"seconds to list the points of {PROJECTS} projects", statistics.median(times), 0.2
 
@@ -144,7 +144,7 @@ def update(asked: argparse.Namespace) -> Iterator[Target]:
                 found[name] = outage(home, version, lambda command=command: home.run(home.primary, command))  # type: ignore[misc]
                 home.wait_protected(home.primary)
             turns.append(show(f"turn {turn + 1}", found))
-    yield "seconds that an update's outage is longer than Compose's", statistics.median(one["kith s"] - one["Compose s"] for one in turns), 1
+    yield "seconds of an update's outage, beyond Compose's", statistics.median(one["kith s"] - one["Compose s"] for one in turns), 1
 
 
 ROWS = {"cost": cost, "undo": undo, "list": listing, "update": update}

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <csignal>
+#include <filesystem>
 #include <thread>
 
+#include "agent/compose_match.h"
 #include "base/json.h"
 #include "base/listed.h"
 #include "base/time_text.h"
@@ -15,7 +17,6 @@
 #include "probes/image_choice.h"
 #include "projects/operations/update_json.h"
 #include "protected_host/definition.h"
-#include "state/host_paths.h"
 
 namespace kith {
 namespace {
@@ -39,26 +40,13 @@ struct OwnContainer {
   }
   [[nodiscard]] WatchedContainer watched() const {
     const Json& state = field(shown, {"State"});
-    return {read.name,
-            read.service,
-            text_at(shown, "Image"),
-            field(state, {"Running"}) == true,
-            field(state, {"Restarting"}) == true,
-            text_at(field(state, {"Health"}), "Status"),
-            read.exit_code,
-            shown.value("RestartCount", 0),
-            read.started.ms};
+    return {read.name, read.service, text_at(shown, "Image"), field(state, {"Running"}) == true,
+            field(state, {"Restarting"}) == true, text_at(field(state, {"Health"}), "Status"),
+            read.exit_code, shown.value("RestartCount", 0),
+            // Such as a start that the gate has refused after a restart of Docker.
+            read.error.empty() ? read.started.ms : 0};
   }
 };
-
-/// Compose hashes a service after it has replaced the services whose namespaces it joins.
-void name_partners(Json& config, const std::vector<OwnContainer>& containers) {
-  for (Json& service : config["services"])
-    for (const char* key : {"network_mode", "ipc", "pid"})
-      for (const OwnContainer& one : containers)
-        if (text_at(service, key) == "service:" + one.read.service)
-          service[key] = "container:" + one.read.id;
-}
 
 class UpdateJob {
  public:
@@ -78,7 +66,7 @@ class UpdateJob {
     if (containers_.empty()) return fail(order_.member + " has no containers of Docker Compose");
     if (work_.job == kPull) return pull();
     if (work_.job == kGiveBack) return give_back();
-    return work_.job == kStop ? compose({"--profile=*", "stop"}, kToPullImages) : up();
+    return work_.job == kStop ? compose(with_running({"stop"}), kToPullImages) : up();
   }
 
  private:
@@ -113,24 +101,41 @@ class UpdateJob {
                                      Duration limit, const std::string& input = {}) {
     const auto end = run_command(words, input, std::chrono::ceil<std::chrono::seconds>(limit));
     if (end && end->status == 0) return end->output;
-    return fail("`" + what + "` has failed: " +
-                (end ? end_of(end->errors, kMaxQuotedError) : end.error().message));
+    std::string why = end ? end_of(end->errors, kMaxQuotedError) : end.error().message;
+    std::ranges::replace(why, '\n', ' ');
+    return fail("`" + what + "` has failed: " + why);
   }
 
   [[nodiscard]] std::vector<std::string> docker() const {
     std::vector<std::string> out = {"env", "-u", "DOCKER_CONTEXT",
                                     "DOCKER_HOST=unix://" + docker_socket_,
-                                    "PWD=" + containers_.front().read.folder};
+                                    "PWD=" + model().read.folder};
     if (!order_.home.empty()) out.push_back("HOME=" + order_.home);
     if (!order_.docker_config.empty()) out.push_back("DOCKER_CONFIG=" + order_.docker_config);
     out.emplace_back("docker");
     return out;
   }
 
-  /// With the files of the owner's last `docker compose up`, or with the text of another.
+  /// One that was created with the most Compose files, and the newest of those.
+  [[nodiscard]] const OwnContainer& model() const {
+    return *std::ranges::max_element(containers_, {}, [](const OwnContainer& one) {
+      return std::pair(one.read.active(), one.read.compose_files.size());
+    });
+  }
+
+  /// Naming a service also enables its profile.
+  [[nodiscard]] std::vector<std::string> with_running(std::vector<std::string> words) const {
+    words.emplace_back("--");
+    for (const OwnContainer& one : containers_)
+      if (one.read.active() || order_.pulled.replicas.contains(one.read.service))
+        words.push_back(one.read.service);
+    return words;
+  }
+
+  /// With the files of the owner's `docker compose up`, or with the text of another.
   [[nodiscard]] Result<std::string> compose(const std::vector<std::string>& verb, Duration limit,
                                             const std::string& text = {}) const {
-    const OwnContainer& newest = containers_.front();
+    const OwnContainer& newest = model();
     std::vector<std::string> words = docker();
     words.insert(words.end(),
                  {"compose", "--ansi=never", "--progress=quiet", "--project-name=" + order_.member,
@@ -184,26 +189,34 @@ class UpdateJob {
 
   /// Only the images may change. A variable of the owner's shell, for one, would be empty now.
   [[nodiscard]] Result<Json> read_config() const {
-    const auto text = compose({"--profile=*", "config", "--format=json"}, work_.patience);
+    for (const std::string& file : model().read.compose_files)
+      if (std::error_code unknown; !std::filesystem::exists(file, unknown))
+        return fail(model().read.name + " was created from " + file +
+                    ", which is gone. Run `docker compose up -d --force-recreate` in its folder");
+    const auto text = compose(with_running({"config", "--format=json"}), work_.patience);
     auto config = text ? parse_json(*text, SIZE_MAX) : fail(text.error());
     if (!config) return config;
-    name_partners(*config, containers_);
     // The hash of the files themselves lacks what an `env_file` adds.
-    const auto hashes =
-        compose({"--profile=*", "config", "--hash=*"}, work_.patience, dump(*config));
-    if (!hashes) return fail(hashes.error());
+    const auto hashes = compose({"--profile=*", "config", "--hash=*"}, work_.patience, *text);
+    const std::string version = compose({"version", "--short"}, work_.patience).value_or("");
     for (const OwnContainer* one : in_use(*config)) {
       const Json& service = field(*config, {"services", one->read.service.c_str()});
-      if (service.is_null())
-        return fail("its Compose files do not have the service of " + one->read.name +
-                    ". Run `docker compose up -d --remove-orphans` in " + one->read.folder);
-      // No file can name the IDs that Compose hashes for `volumes_from`.
-      if (hashes->find(one->read.service + " " + one->label("config-hash")) == std::string::npos &&
-          !service.contains("volumes_from"))
+      if (hashes &&
+          hashes->find(one->read.service + " " + one->label("config-hash")) != std::string::npos)
+        continue;
+      // Compose cannot read all that it prints, and hashes the IDs of a container's partners.
+      const bool is_comparable =
+          hashes && version.starts_with(one->label("version")) &&
+          !service.contains("volumes_from") &&
+          std::ranges::none_of(std::array{"network_mode", "ipc", "pid"}, [&](const char* key) {
+            return text_at(service, key).starts_with("service:");
+          });
+      if (is_comparable || !matches_compose(*config, service, one->shown))
         return fail(one->read.name +
-                    " was created from other Compose files or variables. Put any variables of your "
-                    "shell into .env, and run `docker compose up -d` in " +
-                    one->read.folder);
+                    " was created from other Compose files or variables. Run this as the user who "
+                    "started it, with "
+                    "any variables of that shell in .env. After an edit, first start the project "
+                    "as you usually do");
     }
     return config;
   }
@@ -212,6 +225,8 @@ class UpdateJob {
   Result<std::string> pull() const {
     if (!one_off_.empty())
       return fail(one_off_ + " runs on its data. Try again when that has ended");
+    if (!model().read.active())
+      return fail("it is stopped. Start it, or update it with Docker Compose");
     const auto config = read_config();
     if (!config) return fail(config.error());
     PulledImages out;
@@ -222,8 +237,6 @@ class UpdateJob {
       if (seen.restarting || (seen.runs && seen.health == "unhealthy"))
         out.ailing.insert(seen.service);
     }
-    if (out.replicas.empty())
-      return fail("it is stopped. Start it, or update it with Docker Compose");
     std::vector<std::string> words = {"pull", "--quiet", "--policy=always", "--"};
     std::map<std::string, std::string> before;  // by tag
     // A job's container may have been pruned.
@@ -266,7 +279,8 @@ class UpdateJob {
       if (count > 1) words.push_back("--scale=" + service + "=" + std::to_string(count));
     words.emplace_back("--");
     for (const auto& [service, count] : order_.pulled.replicas) words.push_back(service);
-    return compose(words, work_.patience);
+    // It waits for the health checks of dependencies, which may be minutes apart.
+    return compose(words, work_.patience + std::chrono::minutes(10));
   }
 
   /// Docker has an event `kill` for each signal that it sends, and `die` for each exit.

@@ -725,10 +725,11 @@ class CommandLine {
     CLI::Option* check =
         update->add_flag("--check", o.check, "Only list the tags that have a newer image");
     update->get_option("--format")->needs(check);
-    CLI::Option* names = update->add_option(
-        "NAME", o.names, "Projects or protected hosts; with --check also services");
-    update->add_flag("--all", o.update.all, "All projects of protected hosts, one after the other")
-        ->excludes(names);
+    CLI::Option* names =
+        update->add_option("NAME", o.names, "Projects, services or protected hosts");
+    update->add_flag("--all", o.update.all, "All of them, one after the other")->excludes(names);
+    update->add_flag("-y,--yes", o.update.yes, "Also update a stack with data, without a question")
+        ->excludes(check);
     update->add_option("--watch", o.update.watch_s, "Seconds for which the new version must work")
         ->capture_default_str()
         ->excludes(check);

@@ -14,6 +14,7 @@
 #include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "cli/update_services.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/update_schedule.h"
@@ -149,24 +150,29 @@ Result<Json> checked_images(const AgentClient& agent, const std::vector<std::str
   return answer ? parse_json(*answer, SIZE_MAX) : fail(answer.error());
 }
 
-Status update_project(const AgentClient& agent, const std::string& name,
-                      const std::vector<Json>& images, bool retries, const UpdateSchedule& choice) {
-  std::string newer;
+/// None, with a line that says why, if nothing is to be done.
+Result<std::vector<Json>> newer_images(const std::string& name, const std::vector<Json>& images) {
+  std::vector<Json> out;
   bool can_move = false;
   for (const Json& one : images) {
     const std::string state = text_at(one, "state");
     if (state == "unknown")
       return fail(name + " was not updated: cannot check " + text_at(one, "image") + ": " +
                   text_at(one, "error"));
-    if (state == "newer") newer += "&image=" + percent_encode(text_at(one, "image"));
+    if (state == "newer") out.push_back(one);
     can_move = can_move || state == "current";
   }
-  if (newer.empty())
-    return print(name +
-                 (can_move
+  if (out.empty())
+    print(name + (can_move
                       ? " is up to date.\n"
-                      : " has only local builds and images with a digest, and is left alone.\n")),
-           Status{};
+                      : " has only local builds and images with a digest, and is left alone.\n"));
+  return out;
+}
+
+Status update_project(const AgentClient& agent, const std::string& name,
+                      const std::vector<Json>& images, bool retries, const UpdateSchedule& choice) {
+  std::string newer;
+  for (const Json& one : images) newer += "&image=" + percent_encode(text_at(one, "image"));
   const std::string route =
       "/kith/v1/projects/update?name=" + percent_encode(name) +
       "&watch=" + std::to_string(choice.watch_s) + "&timeout=" + std::to_string(choice.timeout_s) +
@@ -223,20 +229,26 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
   }
   const auto images = checked_images(agent, names, choice.unattended);
   if (!images) return fail_with(images.error());
-  std::map<std::string, std::vector<Json>> projects;
-  int status = 0;
+  // A stack and a project of a host can have the same name.
+  std::map<std::pair<std::string, bool>, std::vector<Json>> projects;
   for (const Json& one : *images)
-    if (text_at(one, "service").empty())
-      projects[text_at(one, "project")].push_back(one);
-    else if (!choice.all)
-      status = fail_with(text_at(one, "service") +
-                         " is a service. Update it with `kith deploy` or `docker service update`");
-  if (projects.empty() && status == 0) print("No protected host has such a project.\n");
-  for (const auto& [name, own] : projects)
-    if (const Status done = update_project(
-            agent, name, own, !choice.unattended && std::ranges::count(names, name) != 0, asked);
-        !done)
-      status = fail_with(done.error());
+    projects[{text_at(one, text_at(one, "project").empty() ? "service" : "project"),
+              text_at(one, "service").empty()}]
+        .push_back(one);
+  if (projects.empty()) print("kith runs no service and protects no project.\n");
+  int status = 0;
+  for (const auto& [key, own] : projects) {
+    const auto& [name, of_host] = key;
+    if (!of_host && choice.unattended) continue;
+    const auto newer = newer_images(name, own);
+    const bool retries = !choice.unattended && std::ranges::count(names, name) != 0;
+    const Status done =
+        !newer           ? fail(newer.error())
+        : newer->empty() ? Status{}
+        : of_host        ? update_project(agent, name, *newer, retries, asked)
+                         : update_services(agent, text_at(own.front(), "project"), *newer, choice);
+    if (!done) status = fail_with(done.error());
+  }
   return status;
 }
 

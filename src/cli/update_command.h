@@ -13,6 +13,7 @@ namespace kith {
 
 struct UpdateChoice {
   bool all = false;
+  bool yes = false;
   bool unattended = false;  ///< a schedule runs it
   std::optional<std::string> schedule;
   std::string timezone;

@@ -22,7 +22,9 @@ TagCheck::TagCheck(Loop& loop, Cluster& cluster, std::vector<NodeEntry> hosts,
     if (!use->registry_auth.empty() && std::ranges::count(logins_, use->registry_auth) == 0)
       logins_.push_back(use->registry_auth);
     for (const ImagePin& pin : use->pins) {
-      if (!images_.try_emplace(pin.key, pin).second) continue;
+      const auto [known, is_new] = images_.try_emplace(pin.key, pin);
+      known->second.pulled.merge(KnownDigests(pin).pulled);
+      if (!is_new) continue;
       const auto keep = [this, key = pin.key](const std::optional<HostImage>& copy) {
         if (copy) images_.at(key).add(*copy);
         if (--inspections_ == 0) judge();

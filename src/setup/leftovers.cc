@@ -10,6 +10,7 @@
 #include "cluster/host_calls.h"
 #include "copier/checkpoint/checkpoint_store.h"
 #include "copier/places.h"
+#include "copier/points/points.h"
 #include "copier/send/zfs_snapshots.h"
 #include "engine/docker/log_rotation.h"
 #include "io/http.h"
@@ -179,6 +180,7 @@ class LeftoverSearch {
   void add_copiers_files() {
     const std::string folder = shelf_->places.folder();
     std::vector<std::string> working;
+    std::vector<std::string> points;
     for (const std::string& name : names_in_folder(folder)) {
       const std::string path = folder + "/" + name;
       const auto is = [&](std::string_view prefix) { return name.starts_with(prefix); };
@@ -187,6 +189,8 @@ class LeftoverSearch {
       else if (const std::string snapshot = copier::noted_snapshot(path); !snapshot.empty())
         out_.push_back({"the ZFS snapshot " + snapshot,
                         "`zfs destroy " + shell_word(snapshot) + "` removes it"});
+      else if (is(copier::kPointsPrefix))
+        points.push_back(path);
       else if (is("files-") && name.ends_with(".json"))
         add_project_files(path);
       else if (is("manifest-") || is("rounds-") || is("journal-") || is("restore-"))
@@ -194,6 +198,7 @@ class LeftoverSearch {
       else if ((is("copy-") || is("kept-")) && !is_known(path))
         out_.push_back({path, "kith has no record of whose data that is"});
     }
+    add_points(points);
     if (working.empty()) return;
     Leftover& one = out_.emplace_back(Leftover{"the copier's logs and file lists in " + folder});
     // kith needs them to put back the data of an interrupted restore.
@@ -213,6 +218,28 @@ class LeftoverSearch {
         if (Status removed = copier::remove_tree(path); !removed) return removed;
       return {};
     };
+  }
+
+  void add_points(const std::vector<std::string>& homes) {
+    if (homes.empty()) return;
+    std::set<std::string> places;
+    std::vector<std::string> paths;
+    for (const std::string& home : homes) {
+      std::error_code missing;
+      const std::string real = std::filesystem::canonical(home, missing).string();
+      paths.push_back(home);
+      if (!missing && std::filesystem::is_symlink(home, missing)) paths.push_back(real);
+      places.insert(copier::parent_of(paths.back()));
+    }
+    out_.push_back({"the restore points in " + listed(std::vector(places.begin(), places.end())),
+                    {},
+                    [homes]() -> Status {
+                      for (const std::string& home : homes)
+                        if (Status removed = copier::PointStore(home).clear(); !removed)
+                          return removed;
+                      return {};
+                    },
+                    paths});
   }
 
   [[nodiscard]] bool is_known(const std::string& path) const {

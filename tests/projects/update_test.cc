@@ -100,6 +100,28 @@ TEST_CASE_FIXTURE(Updating, "update: a slow migration and a backup that ends are
   CHECK(operation_from_json(to_json(ended)) == ended);
 }
 
+TEST_CASE_FIXTURE(Updating, "update: a restart of Docker, a job and a rare health check are none") {
+  behave = [](WatchedProject& found, Duration age) {
+    WatchedContainer& app = found.containers[0];
+    app.health = "starting";
+    app.restarting = age % 13s < 5s;
+    if (age < 330s || age > 350s) return;
+    app.runs = app.restarting = false;
+    app.exit_code = 128;
+    app.started_ms = age < 333s ? 1 : 0;
+  };
+  CHECK(run(planned()).state == State::kFinished);
+  CHECK(!restored_after);
+}
+
+TEST_CASE_FIXTURE(Updating,
+                  "update: a stop that an earlier agent has begun ends before the start") {
+  const Operation stored = run(planned(), false, "stop");
+  jobs.clear();
+  CHECK(run(stored, true).state == State::kUndone);
+  CHECK(std::vector(jobs.begin(), jobs.begin() + 2) == std::vector{Job::kStop, Job::kGiveBack});
+}
+
 TEST_CASE_FIXTURE(Updating, "update: each kind of failure is undone in its own time") {
   Duration expected{};
   const auto crashes_at = [&](Duration time) {

@@ -151,7 +151,7 @@ Status PointStore::clear() {
     if (Status synced = sync_folder(real); !synced) return synced;
     (void)remove_tree(real);
   }
-  // Beside a folder of the user's, it may have been all that kith had there.
+  // It may have been the last on that disk.
   if (unlink(home_.c_str()) == 0 && !missing) rmdir(parent_of(real).c_str());
   loaded_ = has_changes_ = unsynced_pages_ = unsynced_links_ = false;
   held_bytes = end_ = 0;

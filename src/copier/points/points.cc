@@ -14,6 +14,7 @@
 #include "copier/points/sealing.h"
 #include "copier/tree/file_moves.h"
 #include "io/loop.h"
+#include "io/standby_marker.h"
 #include "state/in_place.h"
 
 namespace kith::copier {
@@ -28,6 +29,20 @@ constexpr size_t kMaxNotes = 16;
 dev_t disk_of(int fd) {
   struct stat info {};
   return fstat(fd, &info) == 0 ? info.st_dev : 0;
+}
+
+/// At the top of the copy's file system. Points outlast a promotion, and beside the folder they
+/// would then be in the way of containers that mount its parent.
+std::string far_home(const std::string& standby, const std::string& home) {
+  const auto disk_at = [](const std::string& path) {
+    return disk_of(open_folder(AT_FDCWD, path).get());
+  };
+  const std::string mount = mount_above(standby + "/");
+  std::string top = parent_of(parent_of(standby));
+  while (top != mount && top.size() > 1 && disk_at(parent_of(top)) == disk_at(top))
+    top = parent_of(top);
+  return (top == "/" ? "" : top) + "/" + std::string(kStandbyFolder) + ".points/" +
+         split_path(home).second;
 }
 
 void report_loss(const PointStore& store, const Error& why) {
@@ -102,12 +117,14 @@ Result<Points::Store> Points::create(const StorageItem& item, const Copy& copy) 
     const bool is_near = disk_of(open_folder(AT_FDCWD, standby).get()) ==
                              disk_of(open_folder(AT_FDCWD, places_.folder()).get()) &&
                          mount_above(standby + "/") == mount_above(home + "/");
-    const std::string real = is_near || is_volume(item) ? home : parent_of(standby) + "/points";
+    const std::string real = is_near || is_volume(item) ? home : far_home(standby, home);
+    (void)mkdir(parent_of(real).c_str(), 0700);
     if (Status removed = remove_tree(real); !removed) return fail(removed.error());
     if (mkdir(real.c_str(), 0700) != 0 ||
         (real != home && symlink(real.c_str(), home.c_str()) != 0))
       return errno_fault("create", real);
-    for (const std::string& folder : {parent_of(real), places_.folder()})
+    for (const std::string& folder :
+         {parent_of(real), parent_of(parent_of(real)), places_.folder()})
       if (Status synced = sync_folder(folder); !synced) return fail(synced.error());
   }
   return adopt(home, item);

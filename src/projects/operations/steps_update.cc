@@ -22,6 +22,8 @@ constexpr Duration kBetweenRequests = std::chrono::seconds(10);
 constexpr Duration kHasStarted = std::chrono::seconds(10);
 /// A container may crash for this long while it waits for another.
 constexpr Duration kRoughStart = std::chrono::seconds(60);
+/// An exit may be the beginning of a restart of Docker.
+constexpr Duration kExitCounts = std::chrono::seconds(5);
 constexpr Duration kSilenceLimit = std::chrono::seconds(30);
 constexpr Duration kOldVersionSteady = std::chrono::seconds(3);
 constexpr Duration kToReachPoint = std::chrono::seconds(30);
@@ -56,12 +58,14 @@ Next repeat_work(Turn& turn, UpdateWork::Job job) {
   return update_work(turn, job);
 }
 
-/// Nothing once the project's containers are no longer started or replaced by kith.
-std::optional<Next> await_containers_back(const Turn& turn) {
-  const std::string& member = turn.operation.update.member;
-  for (const Objection& one : unit_project_objections(turn.project, member, turn.view))
-    if (one.code == kProjectStarting && !turn.overdue(kSilenceLimit)) return Wait{one.text};
-  return std::nullopt;
+bool is_started_by_kith(const Turn& turn) {
+  return std::ranges::count(
+             unit_project_objections(turn.project, turn.operation.update.member, turn.view),
+             kProjectStarting, &Objection::code) != 0;
+}
+
+bool awaits_containers(const Turn& turn) {
+  return !turn.answer && !turn.overdue(kSilenceLimit) && is_started_by_kith(turn);
 }
 
 bool has_new_image(const WatchedProject& found, const PulledImages& pulled) {
@@ -126,6 +130,13 @@ class Watcher {
  private:
   [[nodiscard]] bool has_started() const { return memory_.healthy_since != kNever; }
 
+  /// Docker has restarted, so the containers get their time to start again.
+  void start_over() {
+    if (has_started()) memory_.entered = turn_.view.now.mono;
+    memory_.healthy_since = memory_.steady_since = kNever;
+    memory_.cursor = 0;
+  }
+
   Next failure(const std::string& why, const std::string& container = {}) {
     if (old_) return Fail{"the old version does not run either: " + why};
     order_.culprit = container;
@@ -149,7 +160,7 @@ class Watcher {
     const std::string missing = found ? missing_service(*found, order_.pulled) : "";
     if (!found || !missing.empty()) {
       memory_.refused = found ? missing + " has no container" : found.error().message;
-      memory_.steady_since = kNever;
+      start_over();
       if (turn_.lasted(memory_.failing_since) < turn_.operation.patience) return std::nullopt;
       return old_ ? failure(memory_.refused) : give_up(memory_.refused);
     }
@@ -159,11 +170,15 @@ class Watcher {
     bool awaits_health = false;
     for (const WatchedContainer& one : found->containers) {
       // Such as a backup that ends after each run.
-      const bool has_ended = (one.restarting || !one.runs) && one.exit_code == 0 &&
-                             one.started_ms > 0 &&
-                             order_.pulled.old_images.contains(image_of_service(one));
+      const bool has_ended =
+          one.exit_code == 0 && one.started_ms > 0 &&
+          (one.restarting ||
+           (!one.runs && order_.pulled.old_images.contains(image_of_service(one))));
+      // Its first health check may be later than that.
+      const bool has_no_verdict = one.runs && !one.restarting && one.health == "starting" &&
+                                  (has_started() || turn_.overdue(turn_.operation.patience));
       if (!order_.pulled.replicas.contains(one.service) ||
-          order_.pulled.ailing.contains(one.service) || has_ended)
+          order_.pulled.ailing.contains(one.service) || has_ended || has_no_verdict)
         continue;
       const Ailing own = ailment_of(one);
       awaits_health =
@@ -177,8 +192,13 @@ class Watcher {
     memory_.refused = worst.text;
     memory_.steady_since = kNever;
     memory_.cursor = 0;
-    const bool is_final = has_started() || (worst.kind == kExited && !was_disturbed(turn_)) ||
-                          (worst.kind >= kCrashing && !awaits_health && turn_.overdue(kRoughStart));
+    if (has_started() && (worst.kind == kStarting || is_started_by_kith(turn_))) start_over();
+    if (worst.kind == kExited && turn_.lasted(memory_.failing_since) < kExitCounts)
+      return std::nullopt;
+    const bool is_final =
+        has_started() ||
+        (worst.kind == kExited && !was_disturbed(turn_) && !is_started_by_kith(turn_)) ||
+        (worst.kind >= kCrashing && !awaits_health && turn_.overdue(kRoughStart));
     if (is_final || turn_.overdue(turn_.operation.patience))
       return failure(worst.text, worst.container);
     return std::nullopt;
@@ -278,7 +298,7 @@ Next advance(const Pull& /*step*/, Turn& turn) {
   const auto has_run = [&](const auto& one) { return order.rejected.contains(one.second); };
   const Duration age = std::chrono::milliseconds(
       std::clamp<int64_t>(turn.view.now.wall.ms - pulled->built.ms, 0, int64_t{1} << 42));
-  const std::string why = pulled->newer.empty() ? " is up to date."
+  const std::string why = pulled->newer.empty() ? " has no newer image for a service that runs."
                           : !order.retries && std::ranges::all_of(pulled->newer, has_run)
                               ? " is left alone, because the update to its newest image has been "
                                 "undone before. `kith update " +
@@ -349,8 +369,7 @@ Next advance(const Watch& step, Turn& turn) {
 Next advance(const Examine& /*step*/, Turn& turn) {
   UpdateOrder& order = turn.operation.update;
   if (order.point == 0) return Done{};
-  if (auto next = was_disturbed(turn) && !turn.answer ? await_containers_back(turn) : std::nullopt)
-    return std::move(*next);
+  if (was_disturbed(turn) && awaits_containers(turn)) return Wait{};
   if (!turn.answer) return update_work(turn, UpdateWork::Job::kReadLog);
   const auto found = from_json_text<WatchedProject>(turn.answer->value_or(""), "the containers");
   order.log = found ? found->log : "";
@@ -377,7 +396,14 @@ Next advance(const RestorePoint& /*step*/, Turn& turn) {
     memory.refused = *turn.answer ? "" : turn.answer->error().message;
   else if (restore != nullptr && !restore->error.empty() && memory.refused.empty())
     memory.refused = restore->error;
-  if (turn.lasted(memory.failing_since) >= operation.patience && !memory.refused.empty())
+  const bool all_up = std::ranges::all_of(turn.project.set->record.standbys, [&](const auto& one) {
+    return turn.view.reaches(one.first);
+  });
+  const Duration limit = std::max(operation.patience, all_up ? Duration{} : kUndoLapses);
+  // The standby that has just returned gets its own time.
+  if (all_up && memory.cursor != 0) memory.failing_since = kNever;
+  memory.cursor = all_up ? 0 : 1;
+  if (turn.lasted(memory.failing_since) >= limit && !memory.refused.empty())
     return Fail{"its data could not be restored: " + memory.refused + ". " +
                 way_back(operation.update)};
   if (memory.asked && turn.since(*memory.asked) < kBetweenTries) return Wait{memory.refused};
@@ -386,7 +412,12 @@ Next advance(const RestorePoint& /*step*/, Turn& turn) {
 
 Next advance(const StartOld& /*step*/, Turn& turn) {
   if (!turn.operation.update.stopped) return Done{};
-  if (auto next = turn.answer ? std::nullopt : await_containers_back(turn)) return std::move(*next);
+  // Docker goes on with a stop whose client has gone, and would end what this has found running.
+  if (turn.resumed && turn.operation.update.point == 0 && turn.memory.cursor == 0) {
+    if (!std::exchange(turn.answer, std::nullopt)) return update_work(turn, UpdateWork::Job::kStop);
+    turn.memory.cursor = 1;
+  }
+  if (awaits_containers(turn)) return Wait{};
   if (turn.answer && *turn.answer && !(*turn.answer)->empty())
     turn.operation.add_note(**turn.answer);
   return repeat_work(turn, UpdateWork::Job::kGiveBack);

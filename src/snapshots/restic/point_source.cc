@@ -90,7 +90,7 @@ void PointQuestions::answered(size_t index, Result<PointAnswer> answer) {
   open_ = answer ? open_ - 1 : 0;
   if (open_ != 0) return;
   const Done done = std::move(done_);
-  done(answer ? Result<std::vector<PointAnswer>>(std::move(answers_)) : fail(answer.error()));
+  done(answer ? Result<std::vector<PointAnswer>>(answers_) : fail(answer.error()));
 }
 
 std::vector<PointRef> points_of(const RestoreRecord& record) {

@@ -4,7 +4,7 @@ import json
 import os
 
 import versions
-from app_versions import APP, build, push, running
+from app_versions import APP, build, push, running, stack_file, wait_version
 from cases import case
 from homelab import Homelab, service, starts
 from polling import wait_for
@@ -59,6 +59,21 @@ def a_check_for_updates_tells_a_moved_tag_from_a_digest_a_build_and_a_refusal(la
     host.run("nft", "table inet down { chain out { type filter hook output priority 0; tcp dport 5000 reject with tcp reset; }; }")
     status, states, said = check(host, "web", "own")
     assert (status, states) == (1, {"web": "unknown", "own": "build"}) and "refused" in said, said
+
+
+@case(hosts=2, seconds=300)
+def an_update_rolls_services_and_asks_before_one_with_data(lab):
+    host = check_services(lab)
+    host.kith_docker("stack", "deploy", "-d", "--with-registry-auth", "-c", stack_file(lab, volumes=["/rows"]), "shop")
+    wait_version(lab, "shop_app", "2")
+    push(lab[1], "3")
+    said = host.cli("update", "--all", timeout=200)
+    assert [running(lab, name) for name in ("web", "worker", "shop_app", "own")] == [["3"], ["3"], ["2"], ["own"]], said
+    assert "shop has data" in said and "steady is up to date" in said, said
+    assert host.cli("update", "shop", check=False).returncode == 1 and running(lab, "shop_app") == ["2"]
+    host.cli("update", "shop", "--yes", timeout=200)
+    assert running(lab, "shop_app") == ["3"] and check(host, "shop", "web")[1] == {"shop_app": "current", "web": "current"}
+    wait_for(lambda: "The deploy of shop on h1: finished" in lab[1].cli("history", "--updates"), 30, "the history has it", every=1)
 
 
 @case(hosts=2, engine="28-containerd", seconds=240)

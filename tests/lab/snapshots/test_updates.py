@@ -46,7 +46,7 @@ class Shop(Homelab):
         host = self.standby
         host.import_image(image_tar(), image, [f"ENV {one}" for one in (f"VERSION={version}", *settings)])
         wait_for(lambda: host.docker("push", image), 30, "the push", every=0.2)
-        host.docker("rmi", image)
+        host.docker("rmi", "--force", image)
 
     def inside(self, command):
         return self.run(self.primary, f"docker exec shop-app-1 sh -c '{command}'").strip()
@@ -196,7 +196,8 @@ def update_a_project_of_many_kinds(lab):
         "job": {"image": job, "command": ["sh", "-c", "echo $$VERSION >/rows/job"], "volumes": ["rows:/rows"]},
         "side": service(image=APP, network_mode="service:app"),
         "worker": service("trap 'echo stopped >/rows/worker; exit' TERM", image=BASE, profiles=["late"], volumes=["rows:/rows"]),
-        "backup": {"image": BASE, "restart": "always", "command": ["sleep", "12"]}}}))
+        "backup": {"image": BASE, "restart": "always", "command": ["sleep", "12"], "ulimits": {"core": 0}},
+        "unused": {"image": BASE, "profiles": ["never"], "env_file": ["missing.env"]}}}))
     home.compose("shop", "up -d app side worker backup")
     home.up("blog", {"app": service(image=APP)})
     home.protect_all()
@@ -216,6 +217,17 @@ def update_a_project_of_many_kinds(lab):
     said = home.run(home.primary, "kith update shop --watch 26")
     assert (found := home.inside("cat /rows/job /rows/schema").split()) == ["3", "4"], (found, said)
 
+    home.wait_protected(home.primary)
+    home.run(home.primary, f"kith move --all {home.standby.name} --yes")
+    home.primary, home.standby = home.standby, home.primary
+    home.wait_protected(home.primary)
+    home.publish(5)
+    home.run(home.primary, "kith update shop --watch 1")
+    assert home.inside("cat /rows/schema") == "5"
+    home.publish(6)
+    home.standby.stop_agent()
+    assert "newer image" in home.run(home.primary, "kith update --check blog")
+
 
 @case(hosts=2, needs=(versions.compose,), agents=False, seconds=900)
 def shared_tags_jobs_profiles_and_sidecars_are_updated_and_undone(lab):
@@ -234,7 +246,7 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
     home.publish(2, "FAULT=late")
     for number, step in enumerate(("watch", "point", "up", "restore", "start")):
         first, second = home.primary, home.standby
-        wait_for(lambda: first.kith.get("/kith/v1/hosts")[0]["protection"] == "protected", 120, "the failover is automatic", every=1)  # noqa: B023
+        wait_for(lambda: home.primary.kith.get("/kith/v1/hosts")[0]["protection"] == "protected", 120, "the failover is automatic", every=1)
         home.inside(f"echo row {number} >>/rows/log")
         home.wait_protected(first)
         home.begin()
@@ -242,9 +254,9 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
         home.cut_power(first)
         home.primary, home.standby = second, first
         if step == "start":  # only that host has the restored data
-            wait_for(lambda: home.projects(second)["shop"]["fate"] == "left", 60, "shop is left", every=0.5)  # noqa: B023
+            wait_for(lambda: home.projects(second)["shop"]["fate"] == "left", 60, "shop is left", every=0.5)
             home.boot(first)
-            wait_for(lambda: home.run(second, f"kith move --all {first.name} --yes"), 120, "the move", every=2)  # noqa: B023
+            wait_for(lambda: home.run(second, f"kith move --all {first.name} --yes"), 120, "the move", every=2)
             home.primary = first
         home.wait_update("its end")
         home.wait_page(8001, "version 1")
