@@ -745,7 +745,7 @@ class CommandLine {
         update
             ->add_option_function<std::string>(
                 "--schedule", [&o](const std::string& cron) { o.update.schedule = cron; },
-                "Update at these times from now on, such as '0 4 * * *', or off")
+                "Update at these times from now on, such as '0 4 * * *'; or off, or default")
             ->excludes(check);
     update->add_option("--timezone", o.update.timezone, "Of the schedule (default: UTC)")
         ->needs(schedule);
@@ -895,7 +895,7 @@ class CommandLine {
     add(snapshot, "create", "Take snapshots now", [&o] {
       return create_snapshots(o.agent(), o.names);
     })->add_option("PROJECT,-p,--project-name", o.names, "The projects (default: all)");
-    CLI::App* ls = add_table(snapshot, "ls", "List the good snapshots in the repository", [&o] {
+    CLI::App* ls = add_table(snapshot, "ls", "List restore points and good snapshots", [&o] {
       return show_snapshots(o.agent(), o.stack.name, o.all, o.shape());
     });
     project_option(ls, "PROJECT,", "all");
@@ -1012,7 +1012,7 @@ class CommandLine {
     move->add_option("NODE", o.node,
                      "The target (default for a replica: the host that placement would choose)");
     CLI::App* operation =
-        add(app_, "operation", "List, follow or cancel drills, moves and restores", [&o] {
+        add(app_, "operation", "List, follow or cancel drills, moves, restores and updates", [&o] {
           if (!o.slot.empty() && o.slot != "follow" && o.slot != "cancel") {
             if (!o.stack.name.empty() ||
                 !project_state(o.agent(), project_meant(o.agent(), o.slot))) {

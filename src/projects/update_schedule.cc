@@ -18,10 +18,14 @@ namespace {
 /// The projects take turns. A run that is later than this would restart one at a busy time.
 constexpr int64_t kUpdateMayBeLateMs = int64_t{3} * 3'600'000;
 
+/// As UpdateSchedule::cron: that of its host, or of all, counts again.
+constexpr std::string_view kInheritedSchedule = "default";
+
 const UpdateSchedule* schedule_for(const UpdateSchedules& schedules, const Project& host,
                                    const std::string& project) {
   for (const std::string& name : {project, host.subject().name, std::string(kAllProjects)})
-    if (const auto at = schedules.find(name); at != schedules.end())
+    if (const auto at = schedules.find(name);
+        at != schedules.end() && at->second.cron != kInheritedSchedule)
       return at->second.cron.empty() ? nullptr : &at->second;
   return nullptr;
 }
@@ -49,7 +53,7 @@ Result<UpdateSchedule> checked_update_schedule(std::string_view json, const Clus
     return fail(ErrorCode::kNotFound, "'" + out->name +
                                           "' is no protected host, and no project of one. `kith "
                                           "status` lists them");
-  if (out->cron.empty()) return out;
+  if (out->cron.empty() || out->cron == kInheritedSchedule) return out;
   if (const auto parsed = Schedule::parse(out->cron, out->timezone, zones); !parsed)
     return fail(ErrorCode::kInvalid, parsed.error().message);
   if (const Cron cron = parse_cron(out->cron).value_or(Cron{});

@@ -234,6 +234,8 @@ TEST_CASE_FIXTURE(Updating,
   schedules["nas"] = {.name = "nas", .cron = "0 4 * * *", .set = schedules["*"].set};
   CHECK(!listed().due);
   CHECK(listed().next.ms == now.wall.ms + 20 * 3'600'000);
+  schedules["nas"].cron = "default";
+  CHECK(listed().due == due);
 }
 
 }  // namespace kith::update_test

@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <future>
 
+#include "base/hash.h"
 #include "copier/parents.h"
 #include "copier/points/old_content.h"
 #include "copier/points/sealing.h"
@@ -34,15 +35,16 @@ dev_t disk_of(int fd) {
 /// At the top of the copy's file system. Points outlast a promotion, and beside the folder they
 /// would then be in the way of containers that mount its parent.
 std::string far_home(const std::string& standby, const std::string& home) {
-  const auto disk_at = [](const std::string& path) {
-    return disk_of(open_folder(AT_FDCWD, path).get());
-  };
   const std::string mount = mount_above(standby + "/");
   std::string top = parent_of(parent_of(standby));
-  while (top != mount && top.size() > 1 && disk_at(parent_of(top)) == disk_at(top))
+  // Anyone could take its name in a folder such as /tmp.
+  for (struct stat here{}, above{}; top != mount && top != "/" && stat(top.c_str(), &here) == 0 &&
+                                    stat(parent_of(top).c_str(), &above) == 0 &&
+                                    above.st_dev == here.st_dev && (above.st_mode & S_IWOTH) == 0;)
     top = parent_of(top);
+  // Two engines can share a disk.
   return (top == "/" ? "" : top) + "/" + std::string(kStandbyFolder) + ".points/" +
-         split_path(home).second;
+         std::to_string(stable_hash(home));
 }
 
 void report_loss(const PointStore& store, const Error& why) {
@@ -117,7 +119,9 @@ Result<Points::Store> Points::create(const StorageItem& item, const Copy& copy) 
     const bool is_near = disk_of(open_folder(AT_FDCWD, standby).get()) ==
                              disk_of(open_folder(AT_FDCWD, places_.folder()).get()) &&
                          mount_above(standby + "/") == mount_above(home + "/");
-    const std::string real = is_near || is_volume(item) ? home : far_home(standby, home);
+    const std::string real = is_near || is_volume(item) ? home
+                             : is_definition(item)      ? parent_of(standby) + "/points"
+                                                        : far_home(standby, home);
     (void)mkdir(parent_of(real).c_str(), 0700);
     if (Status removed = remove_tree(real); !removed) return fail(removed.error());
     if (mkdir(real.c_str(), 0700) != 0 ||

@@ -404,8 +404,8 @@ Next advance(const RestorePoint& /*step*/, Turn& turn) {
   if (all_up && memory.cursor != 0) memory.failing_since = kNever;
   memory.cursor = all_up ? 0 : 1;
   if (turn.lasted(memory.failing_since) >= limit && !memory.refused.empty())
-    return Fail{"its data could not be restored: " + memory.refused + ". " +
-                way_back(operation.update)};
+    return Fail{"the new version stays, because its data could not be restored: " + memory.refused +
+                (all_up ? "" : " Once the standby is back, " + way_back(operation.update))};
   if (memory.asked && turn.since(*memory.asked) < kBetweenTries) return Wait{memory.refused};
   return update_work(turn, UpdateWork::Job::kRestore);
 }
