@@ -28,6 +28,26 @@ bool has_compose_variables(const Json& service, const Json& inspected) {
   });
 }
 
+/// What the service leaves out comes from the image.
+bool has_compose_settings(const Json& service, const Json& inspected) {
+  const Json& has = field(inspected, {"Config"});
+  const auto words_of = [](const Json& value) {
+    std::vector<std::string> out;
+    for (const Json& word : value) out.push_back(compose_text(word));
+    return out;
+  };
+  for (const auto& [key, own] : {std::pair("command", "Cmd"), {"entrypoint", "Entrypoint"}})
+    if (!field(service, {key}).is_null() && words_of(service[key]) != texts_at(has, own))
+      return false;
+  for (const auto& [key, own] :
+       {std::pair("user", "User"), {"working_dir", "WorkingDir"}, {"hostname", "Hostname"}})
+    if (service.contains(key) && compose_text(service[key]) != text_at(has, own)) return false;
+  const auto labels = field(service, {"labels"}).items();
+  return std::all_of(labels.begin(), labels.end(), [&](const auto& one) {
+    return compose_text(one.value()) == text_at(field(has, {"Labels"}), one.key().c_str());
+  });
+}
+
 bool has_compose_mount(const Json& config, const Json& wanted, const Json& inspected) {
   const std::string source = compose_text(field(wanted, {"source"}));
   const bool binds = text_at(wanted, "type") == "bind";
@@ -57,7 +77,7 @@ bool matches_compose(const Json& config, const Json& service, const Json& inspec
   };
   return (!service.contains("image") ||
           tag_of(field(service, {"image"})) == tag_of(field(inspected, {"Config", "Image"}))) &&
-         has_compose_variables(service, inspected) &&
+         has_compose_variables(service, inspected) && has_compose_settings(service, inspected) &&
          std::ranges::all_of(
              field(service, {"volumes"}),
              [&](const Json& one) { return has_compose_mount(config, one, inspected); }) &&

@@ -40,9 +40,11 @@ struct OwnContainer {
   }
   [[nodiscard]] WatchedContainer watched() const {
     const Json& state = field(shown, {"State"});
+    const std::string health = text_at(field(state, {"Health"}), "Status");
+    const bool has_failed = health == "starting" && !field(state, {"Health", "Log"}).empty();
     return {read.name, read.service, text_at(shown, "Image"), field(state, {"Running"}) == true,
-            field(state, {"Restarting"}) == true, text_at(field(state, {"Health"}), "Status"),
-            read.exit_code, shown.value("RestartCount", 0),
+            field(state, {"Restarting"}) == true, has_failed ? "unhealthy" : health, read.exit_code,
+            shown.value("RestartCount", 0),
             // Such as a start that the gate has refused after a restart of Docker.
             read.error.empty() ? read.started.ms : 0};
   }
@@ -211,7 +213,13 @@ class UpdateJob {
           std::ranges::none_of(std::array{"network_mode", "ipc", "pid"}, [&](const char* key) {
             return text_at(service, key).starts_with("service:");
           });
-      if (is_comparable || !matches_compose(*config, service, one->shown))
+      // `user: ${PUID}` is left out if that variable is missing.
+      const Json image =
+          ask_json(agent_, "/images/" + one->watched().image + "/json").value_or(Json());
+      const bool loses_user =
+          !service.contains("user") && text_at(field(one->shown, {"Config"}), "User") !=
+                                           text_at(field(image, {"Config"}), "User");
+      if (is_comparable || loses_user || !matches_compose(*config, service, one->shown))
         return fail(one->read.name +
                     " was created from other Compose files or variables. Run this as the user who "
                     "started it, with "

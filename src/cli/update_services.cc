@@ -3,16 +3,15 @@
 #include <algorithm>
 
 #include "base/listed.h"
-#include "base/time_text.h"
 #include "cli/projects/deployed_project.h"
 #include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "io/loop.h"
 #include "snapshots/definitions.h"
 #include "state/image_pin.h"
 
@@ -53,6 +52,17 @@ Result<std::vector<DeployedService>> services_to_update(const AgentClient& agent
   const auto found = ask_json(agent, "/services/" + percent_encode(name));
   if (!found) return fail(found.error());
   return std::vector<DeployedService>{{name, text_at(*found, "ID"), field(*found, {"Spec"}), {}}};
+}
+
+std::string way_back_of(const AgentClient& agent, const std::string& project) {
+  const Json points =
+      ask_json(agent, "/kith/v1/points?project=" + percent_encode(project)).value_or(Json());
+  for (const Json& one : field(points, {"projects"}))
+    if (count_at(one, "points") != 0)
+      return "`kith snapshot restore " + project + " " + std::string(kPointIdPrefix) +
+             std::to_string(count_at(one, "newest_ms")) + "` goes back to " +
+             local_time_text({count_at(one, "newest_ms")});
+  return "It has no restore point, so only a snapshot could undo a migration";
 }
 
 struct NewImage {
@@ -106,12 +116,11 @@ Status update_services(const AgentClient& agent, const std::string& stack,
   if (!choice.min_age.empty())
     return print(name + " is left alone, because --min-age works only on protected hosts.\n"),
            Status{};
+  std::string way_back;
   if (std::ranges::any_of(*services, [&](const auto& one) { return keeps_data(agent, one); })) {
-    print(name +
-          " has data, and kith undoes an update only on a protected host. If its new version fails "
-          "after a migration, only `kith snapshot restore " +
-          name + " --at " + rfc3339(read_now().wall).substr(0, sizeof("2026-11-24T01:22:19") - 1) +
-          "Z` can bring the data back, from a standby or a snapshot.\n");
+    way_back = way_back_of(agent, stack.empty() ? kClusterProject : stack);
+    print(name + " has data, and kith undoes an update only on a protected host. " + way_back +
+          ".\n");
     if (choice.all && !choice.yes)
       return print("It is left alone. Name it, or add --yes.\n"), Status{};
     if (!confirm("Update it?", choice.yes)) return fail(name + " was not updated");
@@ -124,14 +133,23 @@ Status update_services(const AgentClient& agent, const std::string& stack,
       if (!pin) return fail(name + " was not updated: " + pin.error().message);
       images.push_back({&service, text_at(row, "image"), *pin});
     }
-  auto deploy =
-      CommandOperation::begin(agent, {.project = stack.empty() ? kClusterProject : stack});
+  Operation asked{.project = stack.empty() ? kClusterProject : stack};
+  for (const NewImage& image : images) asked.services.push_back(image.service->name);
+  auto deploy = CommandOperation::begin(agent, asked);
   if (!deploy) return fail(deploy.error());
   Status done;
+  std::vector<std::string> updated;
   for (const NewImage& image : images)
-    if (done) done = roll(agent, image, choice);
+    if (done && (done = roll(agent, image, choice))) updated.push_back(image.service->name);
   (void)deploy->end(done ? OperationSignal::kDone : OperationSignal::kDrop);
-  return done;
+  if (done) return done;
+  return fail(
+      done.error().message +
+      (updated.empty() ? "" : "\nThese keep their new images: " + listed(updated)) +
+      (way_back.empty()
+           ? ""
+           : "\nThe new version may have changed its data, which a rollback does not undo. " +
+                 way_back));
 }
 
 }  // namespace kith

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "snapshots/definitions.h"
 #include "state/copies_json.h"
 
 namespace kith {
@@ -49,7 +50,12 @@ LoggedUpdate logged_update(const Operation& one, const ClusterView& view) {
   };
   for (const auto& [tag, id] : one.update.pulled.newer) add(tag, id);
   if (updates) return out;
+  // Its record does not tell a failure from a command that was ended.
+  if (one.state != Operation::State::kFinished) out.result = "unfinished", out.error.clear();
+  const bool is_alone = one.project == kClusterProject && !one.services.empty();
+  if (is_alone) out.project = one.services.front();
   for (const ServiceEntry* service : project_named(view, one.project).services) {
+    if (is_alone && service->doc.name != out.project) continue;
     const ImagePin pin = image_pin_of(service->doc.spec_json).value_or(ImagePin{});
     add(service->doc.spec.image, pin.id.empty() ? pin.digest : pin.id);
   }

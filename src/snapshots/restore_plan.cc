@@ -418,8 +418,12 @@ class RestorePlanner {
     const HostUnit& present = unit_in(site_.definitions, unit.name);
     for (const auto& [name, project] : unit.projects) {
       if (!source_.has_project(unit, name)) continue;
-      out_.lines.push_back((present.projects.contains(name) ? "~" : "+") +
-                           (" the containers of " + name) + ", with the images that they had");
+      out_.lines.push_back(project.containers.empty() && out_.record.from_points()
+                               ? "- the containers of " + name +
+                                     ", because it was down then. An earlier time has them"
+                               : (present.projects.contains(name) ? "~" : "+") +
+                                     (" the containers of " + name) +
+                                     ", with the images that they had");
       if (present.skipped.contains(name) || present.behind.contains(name))
         fitted_.notes.insert(name + " is not protected now, so kith does not stop it. If it has " +
                              "containers, remove them first with `docker compose down`");

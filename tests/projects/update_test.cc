@@ -136,6 +136,13 @@ TEST_CASE_FIXTURE(Updating, "update: each kind of failure is undone in its own t
   SUBCASE("it crashes after a minute and a half") {
     crashes_at(expected = 90s);
   }
+  SUBCASE("it keeps printing its usage") {
+    behave = [](WatchedProject& found, Duration) {
+      found.containers[0].restarting = true;
+      found.containers[0].restarts = 9;
+    };
+    expected = 60s;
+  }
   SUBCASE("it never answers") {
     silent_after = 0s, expected = 300s;
   }

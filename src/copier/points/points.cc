@@ -25,6 +25,7 @@ constexpr int kUsualPointsPercent = 10;
 constexpr int64_t kLastingMs = 24 * 3'600'000;
 constexpr Duration kPromotionWaits = std::chrono::milliseconds(500);
 constexpr Duration kStoreStaysOpen = std::chrono::seconds(30);
+constexpr int64_t kNoteArrivesMs = 5'000;
 constexpr size_t kMaxNotes = 16;
 
 dev_t disk_of(int fd) {
@@ -351,7 +352,11 @@ Result<PointSeries> Points::take(const Items& all_items, bool lasting) {
   }
   if (items.empty()) return fail("it keeps that data at its own path");
   Point point = is_new ? next_point(items) : stores.front()->points().back();
-  const auto note = is_new ? note_at(all_items.front(), point.at) : std::nullopt;
+  // The note from before the owner has deleted an item would promise that item.
+  const std::vector<Point> earlier = stores.front()->points();
+  const bool has_shrunk = !earlier.empty() && earlier.back().items > items.size();
+  if (has_shrunk && now - point.at < kNoteArrivesMs) return fail("its data has just changed");
+  const auto note = is_new ? note_at(all_items.front(), has_shrunk ? now : point.at) : std::nullopt;
   if (is_new && !note) return fail("its agent has not described the project yet");
   point.note = note ? note->id : point.note;
   point.stays = lasting ? now + kLastingMs : 0;

@@ -161,6 +161,7 @@ class Watcher {
     if (!found || !missing.empty()) {
       memory_.refused = found ? missing + " has no container" : found.error().message;
       start_over();
+      if (!found) memory_.entered = turn_.view.now.mono;
       if (turn_.lasted(memory_.failing_since) < turn_.operation.patience) return std::nullopt;
       return old_ ? failure(memory_.refused) : give_up(memory_.refused);
     }
@@ -170,10 +171,10 @@ class Watcher {
     bool awaits_health = false;
     for (const WatchedContainer& one : found->containers) {
       // Such as a backup that ends after each run.
-      const bool has_ended =
-          one.exit_code == 0 && one.started_ms > 0 &&
-          (one.restarting ||
-           (!one.runs && order_.pulled.old_images.contains(image_of_service(one))));
+      const bool is_old = order_.pulled.old_images.contains(image_of_service(one));
+      const bool has_worked = one.restarts <= 1 + turn_.since(memory_.entered) / kHasStarted;
+      const bool has_ended = one.exit_code == 0 && one.started_ms > 0 &&
+                             (is_old ? one.restarting || !one.runs : one.restarting && has_worked);
       // Its first health check may be later than that.
       const bool has_no_verdict = one.runs && !one.restarting && one.health == "starting" &&
                                   (has_started() || turn_.overdue(turn_.operation.patience));

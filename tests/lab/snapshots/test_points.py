@@ -133,7 +133,10 @@ def points_outlive_a_deleted_volume_and_a_large_deletion(lab):
         if comes_back:
             home.compose("shop", "up -d")
             wait_for(lambda: "shop_rows" in items(home.primary, "shop"), 60, "the volume is listed", every=0.5)
-        moment(home, "shop")
+        down = moment(home, "shop")
+        if not comes_back:
+            plan = home.run(home.primary, f"kith snapshot restore shop --dry-run --at {down}")
+            assert "stays as it is" not in plan and ("it was down then" in plan or "volume shop_rows" in plan), plan
         home.restore(f"--at {then}")
         assert home.state() == good
 
