@@ -63,7 +63,9 @@ bool report_protection(const RestoreClient& client, const RestoreRecord& record)
            "ready";
   };
   // The agent has warned of one that is down.
-  if (std::ranges::none_of(texts_at(state, "standbys"), is_ready)) return true;
+  if (field(state, {"standbys"}).empty() ||
+      (record.from_points() && std::ranges::none_of(texts_at(state, "standbys"), is_ready)))
+    return true;
   // An unhealthy container may have been so before, and its protection does not suffer.
   const auto ready = await_protected(
       client.agent, restored_name(record), client.patience,

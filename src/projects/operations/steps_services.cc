@@ -255,7 +255,9 @@ Next advance(const AwaitStandby& /*step*/, Turn& turn) {
     return node.view.runs_tasks && id != set->primary && turn.view.reaches(id) &&
            (set->record.standbys.empty() || set->record.standbys.contains(id));
   };
-  if (set != nullptr && status->state == ProjectState::kAtRisk &&
+  // After a failover, the points are read on the host that is left.
+  if (turn.operation.restore.record.from_points() && set != nullptr &&
+      status->state == ProjectState::kAtRisk &&
       std::ranges::none_of(turn.view.nodes, can_stand_by)) {
     turn.operation.add_note("warning: " + status->subject().text() + " " + status->summary());
     return Done{};
