@@ -53,7 +53,7 @@ SINGLE = {("engine", '#include "placement/view.h"'), ("overlay", '#include "plac
 SINGLE |= {(folder, '#include "engine/api_version.h"') for folder in ("overlay", "cli")}
 # The commands write the setting that the agents read.
 SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("daily_labels", "host_name", "service_spec", "protection", "host_paths", "file_bundle", "image_pin", "network_options")}
-SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("schedule_labels", "subject", "swarm_import", "parent_rest")}
+SINGLE |= {("cli", f'#include "state/{name}.h"') for name in ("schedule_labels", "subject", "swarm_import", "parent_rest", "lifecycle")}
 # The import predicts what the agents make of Swarm's constraints, templates and mounts.
 SINGLE |= {("cli", f'#include "{name}.h"') for name in ("placement/constraint", "placement/view", "engine/go_template", "state/shared_writer")}
 # Both drivers of Docker read a host's devices.

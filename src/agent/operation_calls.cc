@@ -20,6 +20,7 @@ namespace kith {
 namespace {
 
 constexpr Duration kCallPatience = std::chrono::seconds(60);
+constexpr Duration kFetchPatience = std::chrono::hours(2);
 constexpr Duration kPingPatience = std::chrono::seconds(3);
 constexpr Duration kWorkPoll = std::chrono::milliseconds(50);
 
@@ -55,6 +56,11 @@ void OperationCalls::run(const OperationCall& call) {
     return request(call.id, step->host,
                    json_request("POST", "/kith/v1/restores/" + step->step, to_json(step->record)),
                    std::max(step->patience, kCallPatience));
+  if (const auto* image = std::get_if<op::FetchImage>(&action))
+    return request(
+        call.id, image->host,
+        json_request("POST", "/kith/v1/images/fetch?service=" + image->service_id, image->pin),
+        kFetchPatience);
   if (const auto* point = std::get_if<op::RequestPoint>(&action))
     return request_point(call.id, *point);
   const auto* probe = std::get_if<op::ProbePort>(&action);

@@ -17,6 +17,7 @@
 #include "probes/image_choice.h"
 #include "projects/operations/update_json.h"
 #include "protected_host/definition.h"
+#include "snapshots/restic/part_upload.h"
 
 namespace kith {
 namespace {
@@ -60,9 +61,10 @@ class UpdateJob {
     if (work_.job == kRestore)
       return checked("kith snapshot restore",
                      {"/proc/self/exe", "--socket", agent_.socket(), "snapshot", "restore", "--yes",
-                      "--detach", "--", order_.member,
-                      std::string(kPointIdPrefix) + std::to_string(order_.point)},
+                      "--detach", "--", order_.member, order_.snapshot},
                      work_.patience);
+    if (work_.job == kSnapshot) return snapshot();
+    if (!order_.pins.empty()) return service_log();
     if (Status read = read_containers(); !read) return fail(read.error());
     if (work_.job == kLook || work_.job == kReadLog) return look();
     if (containers_.empty()) return fail(order_.member + " has no containers of Docker Compose");
@@ -75,6 +77,35 @@ class UpdateJob {
   [[nodiscard]] std::string of_project(Json filter = Json::object()) const {
     filter["label"] = Json::array({"com.docker.compose.project=" + order_.member});
     return "filters=" + percent_encode(dump(filter));
+  }
+
+  [[nodiscard]] Result<std::string> snapshot() const {
+    const auto lines = agent_.ask(
+        "POST", "/kith/v1/snapshots?kind=deploy&project=" + percent_encode(work_.project), {},
+        work_.patience);
+    if (!lines) return lines;
+    const SnapshotNews last =
+        SnapshotNews::read(lines->substr(lines->rfind('\n', lines->size() - 2) + 1));
+    if (last.state != SnapshotNews::State::kGood) return fail(last.error);
+    if (last.gaps) return fail("snapshot " + last.id + " lacks data or an image");
+    return last.id;
+  }
+
+  [[nodiscard]] Result<std::string> service_log() const {
+    const std::string service =
+        order_.culprit.empty() ? order_.pins.begin()->first : order_.culprit;
+    return json_text(WatchedProject{
+        .log = log_text(service,
+                        {"/proc/self/exe", "--socket", agent_.socket(), "logs", "--tail=15",
+                         "--no-log-prefix", "--since=" + rfc3339(order_.started), "--", service})});
+  }
+
+  static std::string log_text(const std::string& name, const std::vector<std::string>& command) {
+    const CommandEnd end = run_command(command).value_or(CommandEnd{});
+    const std::string lines =
+        end.output + (end.output.empty() || end.errors.empty() ? "" : "\n") + end.errors;
+    if (end.status != 0 || lines.empty()) return {};
+    return "The log of " + name + " ends with:\n" + end_of(lines, kMaxUpdateLog);
   }
 
   /// The newest first.
@@ -332,11 +363,7 @@ class UpdateJob {
     const OwnContainer& failed = *std::ranges::max_element(containers_, {}, rank);
     std::vector<std::string> words = docker();
     words.insert(words.end(), {"logs", "--tail=15", failed.read.id});
-    const CommandEnd end = run_command(words).value_or(CommandEnd{});
-    const std::string lines =
-        end.output + (end.output.empty() || end.errors.empty() ? "" : "\n") + end.errors;
-    if (end.status != 0 || lines.empty()) return {};
-    return "The log of " + failed.read.name + " ends with:\n" + end_of(lines, kMaxUpdateLog);
+    return log_text(failed.read.name, words);
   }
 
   Result<std::string> look() const {

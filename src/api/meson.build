@@ -22,4 +22,5 @@ api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc
   'health/manager_socket.cc', 'health/unattended.cc',
   'native/admission_api.cc',
   'projects/hosts_api.cc', 'storage/volume_list.cc',
-  'restores/restore_api.cc', 'restores/points_api.cc', 'images/updates_api.cc', 'images/update_duties.cc')
+  'restores/restore_api.cc', 'restores/points_api.cc', 'images/updates_api.cc', 'images/update_duties.cc',
+  'images/deploy_log.cc', 'images/image_fetches.cc')

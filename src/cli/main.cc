@@ -728,7 +728,9 @@ class CommandLine {
     CLI::Option* names =
         update->add_option("NAME", o.names, "Projects, services or protected hosts");
     update->add_flag("--all", o.update.all, "All of them, one after the other")->excludes(names);
-    update->add_flag("-y,--yes", o.update.yes, "Also update a stack with data, without a question")
+    update
+        ->add_flag("-y,--yes", o.update.yes,
+                   "Also update what kith could not undo, without a question")
         ->excludes(check);
     update->add_option("--watch", o.update.watch_s, "Seconds for which the new version must work")
         ->capture_default_str()

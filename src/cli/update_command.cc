@@ -9,12 +9,13 @@
 #include "base/size_text.h"
 #include "base/time_text.h"
 #include "cli/projects/operations.h"
+#include "cli/projects/project.h"
 #include "cli/registry_login.h"
 #include "cli/report.h"
 #include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
-#include "cli/update_services.h"
+#include "cli/update_pins.h"
 #include "io/http.h"
 #include "io/loop.h"
 #include "projects/update_schedule.h"
@@ -169,41 +170,66 @@ Result<std::vector<Json>> newer_images(const std::string& name, const std::vecto
   return out;
 }
 
-Status update_project(const AgentClient& agent, const std::string& name,
-                      const std::vector<Json>& images, bool retries, const UpdateSchedule& choice) {
-  std::string newer;
-  for (const Json& one : images) newer += "&image=" + percent_encode(text_at(one, "image"));
-  const std::string route =
+std::string update_route(const std::string& name, const std::vector<Json>& images,
+                         const UpdateSchedule& choice) {
+  std::string route =
       "/kith/v1/projects/update?name=" + percent_encode(name) +
       "&watch=" + std::to_string(choice.watch_s) + "&timeout=" + std::to_string(choice.timeout_s) +
-      "&min_age=" + std::to_string(choice.min_age_s) + "&retry=" + (retries ? "1" : "0") +
-      "&home=" + percent_encode(choice.home) +
-      "&docker_config=" + percent_encode(choice.docker_config) + newer;
+      "&min_age=" + std::to_string(choice.min_age_s) + "&home=" + percent_encode(choice.home) +
+      "&docker_config=" + percent_encode(choice.docker_config);
+  for (const Json& one : images) route += "&image=" + percent_encode(text_at(one, "image"));
+  return route;
+}
+
+Result<Operation> run_update(const AgentClient& agent, const std::string& route, const Json& pins) {
   Result<std::string> begun;
   await_late_news([&] {
-    begun = agent.ask("POST", route);
+    begun = agent.ask("POST", route, dump(pins));
     return begun || begun.error().code != ErrorCode::kConflict;
   });
-  const auto ended = begun
-                         ? follow_update(agent, text_at(parse_json(*begun).value_or(Json()), "id"))
-                         : fail(begun.error());
-  if (!ended) return fail(ended.error());
-  const UpdateOrder& order = ended->update;
+  return begun ? follow_update(agent, text_at(parse_json(*begun).value_or(Json()), "id"))
+               : fail(begun.error());
+}
+
+Status report_update(const Operation& ended) {
+  const UpdateOrder& order = ended.update;
+  const std::string& name = order.member;
   if (!order.log.empty())
     for (const auto line : std::views::split(order.log, '\n'))
       print(one_line(std::string(line.begin(), line.end()), 0, Format::kFullTable) + "\n");
-  if (ended->state == Operation::State::kUndone && !order.stopped)
-    return fail(name + " was not updated: " + ended->error);
-  if (Status outcome = outcome_of(*ended); !outcome)
+  const bool is_undone = ended.state == Operation::State::kUndone;
+  if (ended.state != Operation::State::kFinished && !order.stopped && order.point == 0)
+    return fail(name + " was not updated: " + ended.error);
+  if (Status outcome = outcome_of(ended); !outcome)
     return fail(outcome.error().message +
-                (ended->state == Operation::State::kUndone ? ". The old version runs again" : ""));
+                (is_undone && order.stopped ? ". The old version runs again" : ""));
   std::vector<std::string> tags;
   for (const auto& [tag, image] : order.pulled.newer) tags.push_back(tag);
-  if (order.point != 0)
-    print(name + " runs the new " + listed(tags) + ". For a day, `kith snapshot restore " + name +
-          " " + std::string(kPointIdPrefix) + std::to_string(order.point) +
-          "` brings back the old version with its data.\n");
+  if (order.point == 0) return {};
+  print(name + " runs the new " + listed(tags) + ".");
+  if (!order.snapshot.empty())
+    print((order.backup == UpdateOrder::Backup::kPoint ? " For a day, " : " ") +
+          order.restore_command() + " brings back the old version with its data.");
+  print("\n");
   return {};
+}
+
+Status update_project(const AgentClient& agent, const std::string& name, std::string route,
+                      const std::vector<Json>& images, const UpdateChoice& choice) {
+  const bool of_host = text_at(images.front(), "service").empty();
+  const auto pins = of_host ? Result<Json>(Json()) : new_pins(agent, images);
+  if (!pins) return fail(name + " was not updated: " + pins.error().message);
+  if (!of_host) route += "&services=1";
+  auto ended = run_update(agent, route, *pins);
+  if (ended && ended->update.awaits_consent && !choice.unattended) {
+    print("kith could not undo an update of " + name + ", because " + ended->update.lacks + ".\n");
+    if (choice.all && !choice.yes)
+      return print("It is left alone. Name it, or add --yes.\n"), Status{};
+    if (!confirm("Update it without a way back?", choice.yes))
+      return fail(name + " was not updated");
+    ended = run_update(agent, route + "&without_backup=1", *pins);
+  }
+  return ended ? report_update(*ended) : fail(ended.error());
 }
 
 }  // namespace
@@ -238,15 +264,16 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
   if (projects.empty()) print("kith runs no service and protects no project.\n");
   int status = 0;
   for (const auto& [key, own] : projects) {
-    const auto& [name, of_host] = key;
-    if (!of_host && choice.unattended) continue;
+    const std::string& name = key.first;
     const auto newer = newer_images(name, own);
-    const bool retries = !choice.unattended && std::ranges::count(names, name) != 0;
-    const Status done =
-        !newer           ? fail(newer.error())
-        : newer->empty() ? Status{}
-        : of_host        ? update_project(agent, name, *newer, retries, asked)
-                         : update_services(agent, text_at(own.front(), "project"), *newer, choice);
+    const bool is_named = std::ranges::count(names, name) != 0 ||
+                          std::ranges::count(names, text_at(own.front(), "service")) != 0;
+    const char* retry = is_named && !choice.unattended ? "&retry=1" : "";
+    const Status done = !newer ? fail(newer.error())
+                        : newer->empty()
+                            ? Status{}
+                            : update_project(agent, name, update_route(name, *newer, asked) + retry,
+                                             *newer, choice);
     if (!done) status = fail_with(done.error());
   }
   return status;

@@ -4,7 +4,9 @@
 #include <bit>
 
 #include "projects/hosts/unit_status.h"
+#include "projects/operations/stack_data.h"
 #include "schedules/schedule.h"
+#include "snapshots/definitions.h"
 #include "state/copies_json.h"
 
 namespace kith {
@@ -30,6 +32,33 @@ const UpdateSchedule* schedule_for(const UpdateSchedules& schedules, const Proje
   return nullptr;
 }
 
+/// What `kith update` takes one by one.
+std::vector<std::string> updated_members(const Project& project) {
+  std::vector<std::string> out;
+  for (const auto& [name, member] : unit_or_empty(project).projects) out.push_back(name);
+  if (project.unit != nullptr || project.services.empty()) return out;
+  if (project.name != kClusterProject) return {project.name};
+  for (const ServiceEntry* service : project.services) out.push_back(service->doc.name);
+  return out;
+}
+
+/// Without data, the host that has set the schedule goes first, because it has the user's logins.
+bool runs_schedule_here(const Project& project, const std::string& member,
+                        const UpdateSchedule& schedule, const ClusterView& view) {
+  if (project.unit != nullptr)
+    return project.unit->projects.at(member).runs && project.set->primary == view.self &&
+           project.set->phase == CopySet::Phase::kServing;
+  if (std::ranges::all_of(updated_services(project, member),
+                          [](const ServiceEntry* one) { return is_stopped(one->doc.spec); }))
+    return false;
+  for (const NodeId& host : {stack_data(project, member, view).host, schedule.host})
+    if (view.reaches(host)) return host == view.self;
+  const auto first = std::ranges::find_if(view.nodes, [&](const NodeEntry& node) {
+    return view.reaches(node.view.id) && node.view.runs_tasks;
+  });
+  return first != view.nodes.end() && first->view.id == view.self;
+}
+
 }  // namespace
 
 std::string to_json(const UpdateSchedule& schedule) {
@@ -45,14 +74,14 @@ Result<UpdateSchedule> checked_update_schedule(std::string_view json, const Clus
   auto out = from_json_text<UpdateSchedule>(json, "the schedule");
   if (!out) return out;
   const auto has_it = [&](const auto& one) {
-    const Project& host = one.second;
-    return host.unit != nullptr &&
-           (host.unit->projects.contains(out->name) || host.subject().name == out->name);
+    const Project& project = one.second;
+    return std::ranges::count(updated_members(project), out->name) != 0 ||
+           (project.unit != nullptr && project.subject().name == out->name);
   };
   if (out->name != kAllProjects && std::ranges::none_of(all_projects(view), has_it))
     return fail(ErrorCode::kNotFound, "'" + out->name +
-                                          "' is no protected host, and no project of one. `kith "
-                                          "status` lists them");
+                                          "' is no protected host, no project and no service "
+                                          "outside of one. `kith status` lists them");
   if (out->cron.empty() || out->cron == kInheritedSchedule) return out;
   if (const auto parsed = Schedule::parse(out->cron, out->timezone, zones); !parsed)
     return fail(ErrorCode::kInvalid, parsed.error().message);
@@ -73,7 +102,8 @@ UpdateSchedules update_schedules(std::span<const ActionRecord> records) {
   UpdateSchedules out;
   for (const ActionRecord& record : records)
     if (const auto one = from_json_text<UpdateSchedule>(record.body, "a schedule"))
-      if (UpdateSchedule& known = out[one->name]; known.set <= one->set) known = *one;
+      if (UpdateSchedule& known = out[one->name]; known.set <= one->set)
+        known = *one, known.host = record.host;
   return out;
 }
 
@@ -82,7 +112,7 @@ std::vector<ScheduledUpdate> scheduled_updates(const UpdateSchedules& schedules,
                                                const ClusterView& view, const TimeZones& zones) {
   std::vector<ScheduledUpdate> out;
   for (const auto& [unit, host] : all_projects(view))
-    for (const auto& [name, member] : unit_or_empty(host).projects) {
+    for (const std::string& name : updated_members(host)) {
       const UpdateSchedule* own = schedule_for(schedules, host, name);
       if (own == nullptr) continue;
       ScheduledUpdate& one = out.emplace_back(ScheduledUpdate{name, unit, *own});
@@ -97,9 +127,8 @@ std::vector<ScheduledUpdate> scheduled_updates(const UpdateSchedules& schedules,
       if (!schedule) continue;
       const Schedule::Standing standing = schedule->standing(handled, view.now.wall);
       one.next = standing.next;
-      if (standing.due && view.now.wall.ms - standing.due->ms < kUpdateMayBeLateMs && member.runs &&
-          host.set != nullptr && host.set->primary == view.self &&
-          host.set->phase == CopySet::Phase::kServing &&
+      if (standing.due && view.now.wall.ms - standing.due->ms < kUpdateMayBeLateMs &&
+          runs_schedule_here(host, name, *own, view) &&
           view.operations.check(Activity::kUpdate, unit))
         one.due = standing.due;
     }

@@ -21,7 +21,7 @@ constexpr const char* kUpdateRunAction = "update-run/";
 constexpr const char* kAllProjects = "*";
 
 struct UpdateSchedule {
-  std::string name = {};  ///< a project, a protected host, or kAllProjects
+  std::string name = {};  ///< a project, a service, a protected host, or kAllProjects
   std::string cron = {};  ///< empty: off
   std::string timezone = {};
   uint32_t min_age_s = 0;
@@ -30,6 +30,7 @@ struct UpdateSchedule {
   std::string home = {};  ///< as in UpdateOrder
   std::string docker_config = {};
   WallTime set = {};
+  NodeId host = {};  ///< where it was set; not stored
 };
 using UpdateSchedules = std::map<std::string, UpdateSchedule>;  ///< by name
 
@@ -48,7 +49,7 @@ struct UpdateRun {
 
 struct ScheduledUpdate {
   std::string project;
-  std::string unit;
+  std::string unit;                  ///< Operation::project of its updates
   UpdateSchedule schedule;           ///< its own, or else its host's, or else that of all
   UpdateRun last = {};               ///< of any host
   WallTime next = {};                ///< zero: its host lacks the time zone

@@ -8,6 +8,7 @@
 #include "base/time_text.h"
 #include "state/host_paths.h"
 #include "state/leave.h"
+#include "state/proxy_sites.h"
 
 namespace kith::protected_host {
 namespace {
@@ -62,7 +63,7 @@ class InspectionReader {
     read_host_name();
     read_devices();
     read_ports();
-    read_sites();
+    out_.sites = sites_in(field(config_, {"Labels"}));
     config_["Endpoints"] = read_endpoints();
     config_["HostConfig"] = std::move(host_);
     out_.body = dump(config_);
@@ -256,30 +257,6 @@ class InspectionReader {
         if (port.address == "0.0.0.0") port.address.clear();
         if (port.number != 0) out_.ports.insert(std::move(port));
       }
-  }
-
-  /// ``Host(`a`) || Host(`b`, `c`)`` in a rule of Traefik, and `a, https://b` in a site of Caddy.
-  void read_sites() {
-    for (const auto& entry : field(config_, {"Labels"}).items()) {
-      const std::string& key = entry.key();
-      const std::string value = text_of(&entry.value());
-      if (key.starts_with("traefik.http.routers.") && key.ends_with(".rule"))
-        for (size_t at = 0; (at = value.find("Host(", at)) != std::string::npos; ++at)
-          add_sites(std::string_view(value).substr(at + 5, value.find(')', at) - at - 5));
-      else if (key == "caddy" || (key.starts_with("caddy_") && key.find('.') == std::string::npos))
-        add_sites(value);
-    }
-  }
-
-  void add_sites(std::string_view list) {
-    std::string names(list);
-    std::ranges::replace_if(
-        names, [](char c) { return c == ',' || c == '`' || c == '"'; }, ' ');
-    for (std::string name : split_at(names, ' ')) {
-      if (const size_t scheme = name.find("://"); scheme != std::string::npos)
-        name.erase(0, scheme + 3);
-      if (is_site_name(name)) out_.sites.insert(std::move(name));
-    }
   }
 
   /// The one that its owner has chosen, if any. Inspect shows none for a stopped container, and

@@ -10,6 +10,7 @@
 #include "state/features.h"
 #include "state/in_place.h"
 #include "state/ingress.h"
+#include "state/lifecycle.h"
 #include "state/network_doc.h"
 #include "state/protection.h"
 #include "state/records.h"
@@ -36,6 +37,17 @@ std::optional<ServiceDoc> version_still_running(ServiceDoc doc, std::span<const 
   return doc;
 }
 
+std::optional<ServiceDoc> version_before_update_stop(ServiceDoc doc) {
+  if (!doc.spec.labels.contains(kUpdateStopLabel)) return std::nullopt;
+  Json started = Json::parse(doc.spec_json);
+  mark_started(started);
+  auto spec = parse_service_spec(doc.spec_json = dump(started));
+  if (!spec) return std::nullopt;
+  doc.spec = std::move(*spec);
+  doc.stopped_failing = false;
+  return doc;
+}
+
 class DefinitionPicker {
  public:
   DefinitionPicker(const std::string& project, std::span<const TaskRecord> tasks)
@@ -45,7 +57,9 @@ class DefinitionPicker {
   Status add_service(Document document) {
     auto doc = service_from_json(document.body);
     if (!doc) return unreadable(document, doc.error());
-    if (auto earlier = version_still_running(*doc, tasks_)) {
+    auto earlier = version_still_running(*doc, tasks_);
+    if (!earlier) earlier = version_before_update_stop(*doc);
+    if (earlier) {
       *doc = std::move(*earlier);
       document.body = with_required_features(document.key, to_json(*doc), document.body);
     }

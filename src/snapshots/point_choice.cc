@@ -28,6 +28,30 @@ bool is_essential(const PointSubject& subject, const PointSeries& series) {
 
 }  // namespace
 
+std::optional<PointSubject> former_subject(const std::string& name,
+                                           const std::vector<PointSubject>& present,
+                                           const std::vector<PointSeries>& all) {
+  std::vector<const PointSeries*> own;
+  for (const PointSeries& series : all)
+    if (const auto members = projects_defined_in(series.items);
+        !series.times.empty() &&
+        (members.empty() ? series.project == name : std::ranges::count(members, name) != 0))
+      own.push_back(&series);
+  if (own.empty()) return std::nullopt;
+  std::ranges::sort(own, std::greater(), [](const auto* one) { return one->times.back(); });
+  const std::string& project = own.front()->project;
+  PointSubject out{project, project == name ? "" : name, project != name};
+  const auto host = std::ranges::find(present, project, &PointSubject::project);
+  for (const PointSeries* series : own) {
+    PointSubject::Data data = host == present.end()
+                                  ? PointSubject::Data{{}, series->host, {series->host}}
+                                  : host->data.front();
+    data.items = series->items;
+    out.data.push_back(std::move(data));
+  }
+  return out;
+}
+
 std::vector<PointSeries> series_of(const PointSubject& subject,
                                    const std::vector<PointSeries>& all) {
   std::vector<PointSeries> out;

@@ -2,6 +2,7 @@
 
 // Which restore points a command means: src/copier/points/README.md. Pure functions.
 
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -24,6 +25,12 @@ struct PointSubject {
   };
   std::vector<Data> data = {};
 };
+
+/// The stack or host's project of that name, which was removed or is no longer protected, and still
+/// has points. They go to the primary of its host's other projects, or else stay where they are.
+[[nodiscard]] std::optional<PointSubject> former_subject(const std::string& name,
+                                                         const std::vector<PointSubject>& present,
+                                                         const std::vector<PointSeries>& all);
 
 /// The series that the subject's primaries can read, and that have any of its data.
 [[nodiscard]] std::vector<PointSeries> series_of(const PointSubject& subject,

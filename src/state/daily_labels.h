@@ -9,6 +9,8 @@ namespace kith {
 constexpr const char* kStoppedLabel = "kith.stopped";
 /// A duration. It replaces the stop grace period while the service is stopped.
 constexpr const char* kStopTimeoutLabel = "kith.stop-timeout";
+/// `kith update` has stopped it for a moment, so a restore point or snapshot has it running.
+constexpr const char* kUpdateStopLabel = "kith.stopped-for-update";
 /// No host meets it. It stops a global service, which has no count to set to zero.
 constexpr const char* kStoppedConstraint = "node.id==stopped";
 /// `kith down` has also taken its ports and networks, so only a deployment starts it.

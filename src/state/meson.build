@@ -4,6 +4,6 @@ specs_sources = files('backup.cc', 'claim_doc.cc', 'cluster_socket.cc', 'copies.
   'host_paths.cc', 'selection.cc', 'swarm_import.cc', 'protection.cc',
   'file_bundle.cc',
   'action_record.cc', 'in_place.cc', 'parent_rest.cc', 'subject.cc', 'removed_node.cc', 'backlog.cc', 'copy_standing.cc', 'template_use.cc', 'link_progress.cc',
-  'points.cc', 'witness_doc.cc', 'witness_frames.cc')
+  'lifecycle.cc', 'points.cc', 'proxy_sites.cc', 'witness_doc.cc', 'witness_frames.cc')
 state_sources = files('document.cc', 'job.cc', 'record_codec.cc', 'records.cc',
   'rollout_doc.cc', 'task_move.cc', 'wire.cc')

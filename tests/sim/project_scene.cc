@@ -5,12 +5,12 @@
 
 #include "base/json.h"
 #include "node/edits/edit_operations.h"
-#include "projects/lifecycle.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/operation_report.h"
 #include "projects/protection.h"
 #include "projects/protection_checks.h"
 #include "snapshots/definitions.h"
+#include "state/lifecycle.h"
 
 namespace kith::sim {
 namespace {

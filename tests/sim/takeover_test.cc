@@ -2,7 +2,7 @@
 
 #include "base/json.h"
 #include "copied.h"
-#include "projects/lifecycle.h"
+#include "state/lifecycle.h"
 
 namespace kith::sim {
 namespace {

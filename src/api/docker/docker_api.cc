@@ -73,7 +73,8 @@ DockerApi::DockerApi(Loop& loop, Cluster& cluster)
       events_(loop, cluster),
       logs_(loop, cluster),
       proxy_(loop, cluster.engine_socket()),
-      images_(loop, cluster) {}
+      images_(loop, cluster),
+      deploys_(loop, cluster) {}
 
 std::string DockerApi::announced_version(std::string_view of_engine) const {
   if (cluster_.engine_socket().empty()) return kNewestApi.text();

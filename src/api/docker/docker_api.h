@@ -12,6 +12,7 @@
 #include "api/docker/engine_memory.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/deploy_log.h"
 #include "api/images/spec_pinner.h"
 #include "api/logs/log_stream.h"
 #include "api/route.h"
@@ -148,6 +149,7 @@ class DockerApi {
   LogStreams logs_;
   HttpProxy proxy_;
   SpecPinner images_;
+  DeployLog deploys_;
   /// What is executed in containers of other hosts, the newest last.
   std::deque<std::pair<std::string, NodeId>> execs_;
   /// Nodes that were asked to leave, by who wants them removed.

@@ -221,6 +221,7 @@ void DockerApi::create_service(const Call& call) {
     const auto done = [this, exchange, name = checked->name,
                        warnings =
                            spec_warnings(checked->json, cluster_)](const Result<std::string>& id) {
+      if (id) deploys_.changed(*id, 0);
       if (id)
         return reply(exchange, 201,
                      warnings.empty() ? id_json(*id) : dump({{"ID", *id}, {"Warnings", warnings}}));
@@ -263,11 +264,13 @@ void DockerApi::update_service(const Call& call, const ServiceEntry& service) {
   const bool from_previous = call.query("registryAuthFrom") == "previous-spec";
   collect(call, [this, exchange = call.exchange, doc = service.doc, index = *index, rollback,
                  from_previous](const std::string& body) {
-    const auto update = [this, exchange, id = doc.id, index, rollback](std::string spec) {
+    const auto update = [this, exchange, id = doc.id, before = doc.generation, index,
+                         rollback](std::string spec) {
       const std::string answer = dump({{"Warnings", spec_warnings(spec, cluster_)}});
       cluster_.update_service(id, index, std::move(spec), rollback,
-                              [this, exchange, answer](const Status& status) {
+                              [this, exchange, answer, id, before](const Status& status) {
                                 if (!status) return reply(exchange, update_error(status.error()));
+                                deploys_.changed(id, before);
                                 reply(exchange, 200, answer);
                               });
     };

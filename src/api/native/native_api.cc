@@ -101,6 +101,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       events_(loop, cluster),
       logs_(loop, cluster),
       images_(loop, cluster),
+      image_fetches_(loop, cluster),
       updates_(loop, cluster),
       update_duties_(loop, cluster),
       storage_(loop, cluster, std::bind_front(&NativeApi::forward, this)),

@@ -5,6 +5,7 @@
 #include "api/alerts/alerts_api.h"
 #include "api/error.h"
 #include "api/event_stream.h"
+#include "api/images/image_fetches.h"
 #include "api/images/update_duties.h"
 #include "api/images/updates_api.h"
 #include "api/logs/log_stream.h"
@@ -101,6 +102,7 @@ class NativeApi {
   void remove_key(const Call& call);
   void fetch_image(const Call& call);
   void resolve_image(const Call& call);
+  void fetch_pinned_image(const Call& call) { image_fetches_.handle(call.exchange); }
   void updates(const Call& call) { updates_.handle(call.exchange); }
   void update_schedules(const Call& call) { update_duties_.schedules(call.exchange); }
   void update_history(const Call& call) { update_duties_.history(call.exchange); }
@@ -171,6 +173,7 @@ class NativeApi {
   EventStreams events_;
   LogStreams logs_;
   ImageResolver images_;
+  ImageFetches image_fetches_;
   UpdatesApi updates_;
   UpdateDuties update_duties_;
   StorageApi storage_;

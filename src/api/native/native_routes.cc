@@ -128,6 +128,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/leave", kAdmin}, &NativeApi::leave},
       {{"POST", "/kith/v1/nodes/{id}/images", kAdmin}, &NativeApi::fetch_image},
       {{"POST", "/kith/v1/images/resolve", kAdmin}, &NativeApi::resolve_image},
+      {{"POST", "/kith/v1/images/fetch", kAdmin}, &NativeApi::fetch_pinned_image},
       {{"GET", "/kith/v1/updates", kAdmin}, &NativeApi::updates},
       {{"POST", "/kith/v1/updates", kAdmin}, &NativeApi::updates},
       {{"GET", "/kith/v1/updates/schedules", kAdmin}, &NativeApi::update_schedules},

@@ -191,6 +191,7 @@ void OperationsApi::last_drill(const ExchangePtr& exchange) const {
 
 void OperationsApi::update(const ExchangePtr& exchange) {
   UpdateOrder asked{.member = query_of(exchange, "name"),
+                    .without_backup = query_of(exchange, "without_backup") == "1",
                     .home = query_of(exchange, "home"),
                     .docker_config = query_of(exchange, "docker_config"),
                     .retries = query_of(exchange, "retry") == "1"};
@@ -211,19 +212,32 @@ void OperationsApi::update(const ExchangePtr& exchange) {
     *span = std::chrono::seconds(seconds);
   }
   const ClusterView view = cluster_view(cluster_);
-  for (const auto& [name, host] : all_projects(view)) {
-    if (!unit_or_empty(host).projects.contains(asked.member) || host.set == nullptr) continue;
-    if (host.set->phase == CopySet::Phase::kServing && host.set->primary != view.self)
-      return forward_(exchange, host.set->primary);
-    auto planned = plan_update(host, std::move(asked), view);
-    if (!planned) return refuse_with(exchange, planned.error());
-    planned->patience = patience;
-    return cluster_.begin_operations(
-        {std::move(*planned)}, [exchange](const Result<std::string>& id) {
-          id ? exchange->send_json(200, dump({{"id", *id}})) : refuse_with(exchange, id.error());
-        });
-  }
-  exchange->send_error(404, "no protected host has the project '" + asked.member + "'");
+  const bool of_host = query_of(exchange, "services") != "1";
+  const auto project = project_to_update(asked.member, of_host, view);
+  if (!project) return refuse_with(exchange, project.error());
+  const UpdateSeat seat =
+      update_seat({.project = project->name, .of_host = of_host, .update = asked}, *project, view);
+  if (seat.ready && seat.host != view.self) return forward_(exchange, seat.host);
+  exchange->collect(kMaxActionBody, guard_([this, exchange, asked, patience](const Bytes& body) {
+                      begin_update(exchange, asked, patience, as_text(body));
+                    }));
+}
+
+void OperationsApi::begin_update(const ExchangePtr& exchange, UpdateOrder asked, Duration patience,
+                                 std::string_view pins) {
+  const bool of_host = query_of(exchange, "services") != "1";
+  if (const Json posted = parse_json(pins).value_or(Json()); !of_host && posted.is_object())
+    for (const auto& one : posted.items()) asked.pins[one.key()] = dump(one.value());
+  if (!of_host && asked.pins.empty())
+    return exchange->send_error(400, "the body must be a JSON object with each service's new pin");
+  const ClusterView view = cluster_view(cluster_);
+  const auto project = project_to_update(asked.member, of_host, view);
+  auto planned = project ? plan_update(*project, std::move(asked), view) : fail(project.error());
+  if (!planned) return refuse_with(exchange, planned.error());
+  planned->patience = patience;
+  cluster_.begin_operations({std::move(*planned)}, [exchange](const Result<std::string>& id) {
+    id ? exchange->send_json(200, dump({{"id", *id}})) : refuse_with(exchange, id.error());
+  });
 }
 
 void OperationsApi::places(const ExchangePtr& exchange) const {

@@ -47,6 +47,8 @@ class OperationsApi {
   void check_and_begin(const ExchangePtr& exchange, std::vector<Operation> operations);
   void begin_all(const ExchangePtr& exchange, std::vector<Operation> operations);
   void try_drill(const ExchangePtr& exchange);
+  void begin_update(const ExchangePtr& exchange, UpdateOrder asked, Duration patience,
+                    std::string_view pins);
   void begin_drill(const ExchangePtr& exchange, Operation drill);
 
   Loop& loop_;

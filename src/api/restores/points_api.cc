@@ -43,6 +43,7 @@ struct PointsApi::Listing {
   ExchangePtr exchange;
   std::vector<PointSubject> subjects;
   size_t open = 1;
+  std::string former = {};  ///< the name that was asked for, if no subject has it
   std::vector<PointSeries> series = {};
   Json silent = Json::object();
   std::list<HttpCall> calls = {};
@@ -67,12 +68,15 @@ void PointsApi::list(const ExchangePtr& exchange) {
   std::erase_if(listing.subjects, [&](const PointSubject& one) {
     return !project.empty() && one.project != project;
   });
+  if (listing.subjects.empty()) listing.former = project;
   std::set<NodeId> holders;
   for (const PointSubject& subject : listing.subjects)
     for (const PointSubject::Data& data : subject.data)
       holders.insert(data.holders.begin(), data.holders.end());
   for (const NodeEntry& node : cluster_.nodes()) {
-    if (!holders.contains(node.view.id)) continue;
+    const bool may_have_former =
+        !listing.former.empty() && node.view.runs_tasks && is_reachable(node.view);
+    if (!holders.contains(node.view.id) && !may_have_former) continue;
     ++listing.open;
     const auto take = [this, &listing, node](const Result<PointAnswer>& answer) {
       add(listing, node, answer);
@@ -111,6 +115,12 @@ void PointsApi::finish(Listing& listing) {
   const ExchangePtr& exchange = listing.exchange;
   const std::vector<NodeEntry> nodes = cluster_.nodes();
   const std::string at = query_of(exchange, "at");
+  std::string member = query_of(exchange, "member");
+  if (!listing.former.empty()) {
+    listing.silent = Json::object();
+    if (auto found = former_subject(listing.former, point_subjects(cluster_), listing.series))
+      member = listing.subjects.emplace_back(std::move(*found)).member;
+  }
   Json out = {{"projects", Json::array()}, {"silent", listing.silent}};
   for (const PointSubject& subject : listing.subjects) {
     const std::vector<PointSeries> series = series_of(subject, listing.series);
@@ -124,7 +134,7 @@ void PointsApi::finish(Listing& listing) {
                 {"oldest_ms", range.oldest},
                 {"newest_ms", range.newest},
                 {"hosts", hosts}};
-    if (!at.empty() && subject.member == query_of(exchange, "member")) {
+    if (!at.empty() && subject.member == member) {
       out["chosen"] =
           choice_json(subject,
                       choose_points(subject, series, std::strtoll(at.c_str(), nullptr, 10),

@@ -9,7 +9,7 @@
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
-#include "projects/lifecycle.h"
+#include "state/lifecycle.h"
 
 namespace kith {
 namespace {

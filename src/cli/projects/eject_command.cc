@@ -19,7 +19,7 @@
 #include "cli/projects/stack_input.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
-#include "projects/lifecycle.h"
+#include "state/lifecycle.h"
 
 namespace kith {
 namespace {

@@ -14,8 +14,8 @@
 #include "cli/stack_wait.h"
 #include "cli/terminal.h"
 #include "io/http.h"
-#include "projects/lifecycle.h"
 #include "state/daily_labels.h"
+#include "state/lifecycle.h"
 
 namespace kith {
 namespace {

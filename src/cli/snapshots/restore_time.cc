@@ -151,6 +151,11 @@ Result<Json> choose_by_time(SnapshotCatalog& catalog, std::string& project, Wall
   const auto answer = ask();
   if (!answer) return fail(answer.error());
   warn_of_silent_hosts(*answer);
+  // Only the points know the host of a removed project.
+  for (const Json& one : field(*answer, {"projects"}))
+    if (client.member.empty() && text_at(one, "member") == project &&
+        text_at(one, "project") != project)
+      catalog.client.member = std::exchange(project, text_at(one, "project"));
   const Json& point = field(*answer, {"chosen"});
   if (!texts_at(point, "has").empty()) catalog.client.units.insert(project);
   std::pair<Json, Json> snapshots;
@@ -166,15 +171,14 @@ Result<Json> choose_by_time(SnapshotCatalog& catalog, std::string& project, Wall
                 name.error().message.c_str());
   }
   const Json& snapshot = snapshots.first;
-  if (only_points && !point.is_null() && time_of(point) != at && !for_path &&
-      !client.member.empty())
+  const Subject subject = client.subject(project);
+  if (only_points && !point.is_null() && time_of(point) != at && !for_path)
     return fail(std::string(kPointIdPrefix) + std::to_string(at.ms) +
-                " is gone, or is no restore point of " + client.member + ". `kith snapshot ls " +
-                client.member + "` shows their range");
+                " is gone, or is no restore point of " + subject.text() + ". `kith snapshot ls " +
+                subject.name + "` shows their range");
   if (!snapshot.is_null() && (point.is_null() || time_of(snapshot) > time_of(point)))
     return snapshot;
   if (!point.is_null()) return point;
-  const Subject subject = client.subject(project);
   if (const Json& silent = field(*answer, {"silent"}); !silent.empty())
     return fail("the restore points of " + subject.text() + " on " + silent.begin().key() +
                 " cannot be read now. Try again when that host is back");

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "state/in_place.h"
+
 namespace kith::copier {
 
 Status PointServer::put(const Op& op) {
@@ -64,7 +66,10 @@ void serve_points(CopyHost& host, Wire& wire, Message request) {
   PointServer server(host.points);
   // The owner may have deleted some items of the point since.
   for (uint64_t allowed = 0;;) {
-    const auto is_peers = [&](const StorageItem& item) {
+    const auto is_peers = [&](StorageItem item) {
+      // The anchor of its unit outlasts a removed project.
+      if (is_definition(item) && host.links.source_of(item).from.none())
+        item.name.resize(item.name.find('.') + 1);
       return host.links.source_of(item).from == wire.peer();
     };
     if (request.round != allowed &&

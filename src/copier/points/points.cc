@@ -13,6 +13,7 @@
 #include "copier/parents.h"
 #include "copier/points/old_content.h"
 #include "copier/points/sealing.h"
+#include "copier/receive/earlier.h"
 #include "copier/tree/file_moves.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
@@ -321,7 +322,8 @@ Point Points::next_point(const Items& items) {
   return out;
 }
 
-Result<PointSeries> Points::take(const Items& all_items, bool lasting) {
+Result<PointSeries> Points::take(const Items& all_items, Occasion occasion) {
+  bool lasting = occasion != Occasion::kDue;
   {
     const std::lock_guard lock(mutex_);
     lasting = updated_.erase(all_items.front()) != 0 || lasting;
@@ -351,15 +353,21 @@ Result<PointSeries> Points::take(const Items& all_items, bool lasting) {
              store.points().back().items != items.size();
   }
   if (items.empty()) return fail("it keeps that data at its own path");
+  const bool is_demanded = occasion == Occasion::kDemand;
+  if (const auto latest = is_demanded ? note_at(all_items.front(), now) : std::nullopt)
+    is_new = is_new || latest->id != stores.front()->points().back().note;
   Point point = is_new ? next_point(items) : stores.front()->points().back();
   // The note from before the owner has deleted an item would promise that item.
   const std::vector<Point> earlier = stores.front()->points();
   const bool has_shrunk = !earlier.empty() && earlier.back().items > items.size();
   if (has_shrunk && now - point.at < kNoteArrivesMs) return fail("its data has just changed");
-  const auto note = is_new ? note_at(all_items.front(), has_shrunk ? now : point.at) : std::nullopt;
+  const auto note = is_new ? note_at(all_items.front(), has_shrunk || is_demanded ? now : point.at)
+                           : std::nullopt;
   if (is_new && !note) return fail("its agent has not described the project yet");
   point.note = note ? note->id : point.note;
   point.stays = lasting ? now + kLastingMs : 0;
+  if (occasion == Occasion::kReplacement)
+    point.stays = now + kEarlierStays / std::chrono::milliseconds(1);
   for (size_t i = 0; i < items.size(); ++i) {
     PointStore& store = *stores[i];
     const Copy copy = ledger_.find(items[i]).value_or(Copy{});

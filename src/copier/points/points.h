@@ -28,6 +28,12 @@ class Points {
   using Guard = std::vector<std::shared_ptr<void>>;
   using ReadOps = std::function<Status(OpSink&)>;
 
+  enum class Occasion : uint8_t {
+    kDue,
+    kDemand,       ///< it has the latest definitions, and stays for a day
+    kReplacement,  ///< a round is about to replace an item's content. It stays for kEarlierStays.
+  };
+
   /// Someone waits for the next point of a receiver.
   using Demand = std::shared_ptr<std::promise<Result<PointSeries>>>;
   /// It becomes readable when there are `demands`.
@@ -50,8 +56,8 @@ class Points {
   void note(const Items& items, PointNote note);
   /// Whether to `take` one now. `taken`: when this connection last did.
   [[nodiscard]] bool is_due(const Items& items, Instant taken);
-  /// Of the whole copies as they are. Their rounds must be settled. `lasting`: it stays for a day.
-  [[nodiscard]] Result<PointSeries> take(const Items& items, bool lasting);
+  /// Of the whole copies as they are. Their rounds must be settled.
+  [[nodiscard]] Result<PointSeries> take(const Items& items, Occasion occasion);
   /// For as long as the caller receives these items.
   [[nodiscard]] std::shared_ptr<Bell> bell_for(const Items& items);
   [[nodiscard]] std::vector<Demand> demands_of(Bell& bell);

@@ -63,7 +63,7 @@ void note_primarys_disk(Manifest& manifest, const std::string& disk) {
 }
 
 Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest,
-                    const std::string& disk) {
+                    const std::string& disk, bool has_point) {
   const Copy copy = host.ledger.find(item).value_or(Copy{});
   const std::string digest = to_hex(packed({manifest.digest()}));
   const std::string owed = manifest.note(kOwedNote);
@@ -74,6 +74,7 @@ Status keep_earlier(CopyHost& host, const StorageItem& item, Manifest& manifest,
   const std::string before = manifest.note(kDiskNote);
   const bool other_disk =
       !is_definition(item) && !before.empty() && !disk.empty() && before != disk;
+  if (has_point && !other_disk && !is_definition(item)) return {};
   KeptCopy kept = host.places.new_kept(
       item, copy.path,
       other_disk ? std::string(kOldDiskPrefix) + random_id() : new_earlier_id(host, item));

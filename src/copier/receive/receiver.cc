@@ -218,11 +218,13 @@ class Receiver {
       const uint64_t content = offer_.copies[i].content;
       if (std::ranges::count(mark.keep, items_[i]) != 0 ||
           (content != 0 && content != host_.ledger.find(items_[i]).value_or(Copy{}).content)) {
-        Status kept = take_point(true);
-        if (kept)
-          kept =
-              keep_earlier(host_, items_[i], bases_.trackers[i]->manifest, offer_.copies[i].disk);
-        if (!kept) return kept;
+        const auto point = take_point(Points::Occasion::kReplacement);
+        if (!point) return fail(point.error());
+        if (Status kept =
+                keep_earlier(host_, items_[i], bases_.trackers[i]->manifest, offer_.copies[i].disk,
+                             std::ranges::count(*point, items_[i]) != 0);
+            !kept)
+          return kept;
       }
       note_primarys_disk(bases_.trackers[i]->manifest, offer_.copies[i].disk);
     }
@@ -235,22 +237,23 @@ class Receiver {
     });
   }
 
-  /// Between rounds. `lasting`: whether it is due or not.
-  Status take_point(bool lasting = false) {
+  /// Between rounds. Gives the items of the point, if it has taken one.
+  Result<Items> take_point(Points::Occasion occasion = Points::Occasion::kDue) {
+    using enum Points::Occasion;
     const auto is_rewound = [](const auto& rewind) { return rewind.has_value(); };
     const std::vector<Points::Demand> demands = host_.points.demands_of(*bell_);
-    lasting = lasting || !demands.empty();
-    if (!offer_.exact || (!lasting && !host_.points.is_due(items_, point_taken_)) || !all_whole() ||
-        std::ranges::any_of(bases_.rewinds, is_rewound)) {
+    if (occasion == kDue && !demands.empty()) occasion = kDemand;
+    if (!offer_.exact || (occasion == kDue && !host_.points.is_due(items_, point_taken_)) ||
+        !all_whole() || std::ranges::any_of(bases_.rewinds, is_rewound)) {
       for (const auto& one : demands) one->set_value(fail("its copy is catching up"));
-      return {};
+      return Items{};
     }
     point_taken_ = read_now().mono;
     // After a crash, logged rounds are applied again, and must not lead back before the point.
-    if (Status settled = settle_log(host_, items_.front()); !settled) return settled;
-    const auto taken = host_.points.take(items_, lasting);
+    if (Status settled = settle_log(host_, items_.front()); !settled) return fail(settled.error());
+    const auto taken = host_.points.take(items_, occasion);
     for (const auto& one : demands) one->set_value(taken);
-    return {};
+    return taken.value_or(PointSeries{}).items;
   }
 
   /// Between rounds: that no other program has touched a whole copy. `walks`: also without an
@@ -318,7 +321,7 @@ class Receiver {
         current_ = at.wall, note_age_if_due(at.mono);
       const bool goes_on = wire_.readable(
           std::clamp(check_at_ - read_now().mono, Duration{}, *wait), bell_->fd.get());
-      if (Status taken = take_point(); !taken) return taken;
+      if (const auto taken = take_point(); !taken) return fail(taken.error());
       if (goes_on) break;
     }
     return {};

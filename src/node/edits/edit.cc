@@ -30,6 +30,7 @@
 #include "projects/readiness.h"
 #include "schedules/runs.h"
 #include "snapshots/definitions.h"
+#include "state/daily_labels.h"
 #include "state/ingress.h"
 #include "state/lease_label.h"
 #include "state/protection.h"
@@ -217,6 +218,14 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Rolling rolling(*old, catalog, docs, work, host.self, now);
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
+  // No task is left to replace, and the version from before that stop stays the previous one.
+  if (old->spec.labels.contains(kUpdateStopLabel) && is_stopped(old->spec) && !edit.rollback) {
+    doc.previous_json = old->previous_json;
+    doc.previous_generation = old->previous_generation;
+    doc.rollout = {};
+    doc.rolled_back = false;
+    out.record.reset();
+  }
   // A rollback would bring back an outdated list of what is copied.
   if (is_unit(doc.spec) && doc.rollout.none()) doc.previous_json.clear();
   if (auto voters = give_voters(doc, old.get(), host); !voters) return fail(voters.error());

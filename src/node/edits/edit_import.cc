@@ -4,9 +4,9 @@
 
 #include "base/json.h"
 #include "engine/host.h"
-#include "projects/lifecycle.h"
 #include "state/daily_labels.h"
 #include "state/job.h"
+#include "state/lifecycle.h"
 #include "state/swarm_import.h"
 
 namespace kith {

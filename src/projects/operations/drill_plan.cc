@@ -1,7 +1,9 @@
 #include "projects/operations/drill_plan.h"
 
 #include <algorithm>
+#include <ranges>
 
+#include "base/json.h"
 #include "base/listed.h"
 #include "engine/plan.h"
 #include "failover/policy.h"
@@ -9,6 +11,7 @@
 #include "projects/hosts/unit_status.h"
 #include "projects/protection_checks.h"
 #include "state/network_options.h"
+#include "state/proxy_sites.h"
 
 namespace kith {
 namespace {
@@ -37,20 +40,24 @@ std::vector<DrillPort> drill_ports(const Project& project) {
   return out;
 }
 
-/// A proxy on port 80 redirects to its other ports.
-void add_sites(const Project& host, std::vector<DrillPort>& ports) {
+/// `published`: where a proxy may be. One on port 80 redirects to its other ports.
+void add_sites(const std::set<std::string>& sites, const std::vector<DrillPort>& published,
+               const std::string& address, std::vector<DrillPort>& ports) {
   constexpr uint16_t kHttp = 80;
-  const auto published = [&](uint16_t number) {
-    return std::ranges::count(ports, number, &DrillPort::number) != 0;
-  };
-  const uint16_t number = published(kHttps) && !published(kHttp) ? kHttps : kHttp;
+  auto proxy = std::ranges::find(published, kHttp, &DrillPort::number);
+  if (proxy == published.end()) proxy = std::ranges::find(published, kHttps, &DrillPort::number);
+  DrillPort port = proxy == published.end() ? DrillPort{address, kHttp} : *proxy;
+  for (const std::string& site : sites | std::views::take(kMaxDrillSites)) {
+    port.site = site;
+    ports.push_back(port);
+  }
+}
+
+void add_sites(const Project& host, std::vector<DrillPort>& ports) {
   std::set<std::string> sites;
   for (const auto& [name, member] : unit_or_empty(host).projects)
-    for (const std::string& site : member.sites)
-      if (sites.size() < kMaxDrillSites && sites.insert(site).second)
-        ports.push_back({.address = host.setting.value_or(Protection{}).address,
-                         .number = number,
-                         .site = site});
+    sites.insert(member.sites.begin(), member.sites.end());
+  add_sites(sites, ports, host.setting.value_or(Protection{}).address, ports);
 }
 
 std::string move_instead(const Project& project, const ClusterView& view) {
@@ -149,6 +156,21 @@ std::vector<DrillPort> ports_of_member(const Project& host, const std::string& n
   std::erase_if(out, [&](const DrillPort& port) {
     return !member.ports.contains({"tcp", port.number}) && !member.sites.contains(port.site);
   });
+  return out;
+}
+
+std::vector<DrillPort> ports_of_stack(const Project& stack, const ClusterView& view) {
+  std::set<std::string> sites;
+  for (const ServiceEntry* service : stack.services) {
+    const Json spec = Json::parse(service->doc.spec_json);
+    sites.merge(sites_in(field(spec, {"Labels"})));
+    sites.merge(sites_in(field(spec, {"TaskTemplate", "ContainerSpec", "Labels"})));
+  }
+  std::vector<DrillPort> published;
+  for (const auto& [name, project] : all_projects(view))
+    std::ranges::copy(drill_ports(project), std::back_inserter(published));
+  std::vector<DrillPort> out = drill_ports(stack);
+  add_sites(sites, published, {}, out);
   return out;
 }
 

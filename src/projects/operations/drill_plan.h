@@ -17,6 +17,9 @@ namespace kith {
 /// Those of one project of a protected host. A proxy answers for all sites.
 [[nodiscard]] std::vector<DrillPort> ports_of_member(const Project& host, const std::string& name);
 
+/// Its proxy may be in any project.
+[[nodiscard]] std::vector<DrillPort> ports_of_stack(const Project& stack, const ClusterView& view);
+
 /// How well a site has answered with that HTTP status. A proxy answers 404 for a lost route.
 [[nodiscard]] PortAnswer site_answer(const DrillPort& port, uint16_t status);
 

@@ -109,7 +109,7 @@ std::vector<Symptom> operation_symptoms(const Operations& operations,
           {.code = "operation_failed",
            .subject = one.project,
            .text = subject_of(one) + " has failed while " + one.doing + ". " + repair_of(one),
-           .output = one.error,
+           .output = one.error + (one.update.log.empty() ? "" : ". " + one.update.log),
            .project = one.project});
   }
   for (const auto& [project, record] : operations.restores)

@@ -93,20 +93,28 @@ Plan eject_plan() {
            {"await_ready", "waiting for its services", AwaitReady{true}}}};
 }
 
-Plan update_plan(const UpdateOrder& order) {
+Plan update_plan(const UpdateOrder& order, bool of_host) {
   using enum UpdateWork::Job;
-  return {{{"pull", "pulling its images", Pull{}},
-           {"note_ports", "noting how it answers", NotePorts{}},
-           {"try_point", "asking its standby", TakePoint{false}},
-           {"stop", "stopping it", RunCompose{kStop}},
-           {"point", "taking a restore point", TakePoint{true}},
-           {"up", "starting the new version", RunCompose{kUp}},
-           {"watch", "watching the new version for " + span_text(order.watch), Watch{false}}},
-          "watch",
-          {{"examine", "reading its log", Examine{}},
-           {"restore", "bringing back its old data and images", RestorePoint{}},
-           {"start", "starting the old version", StartOld{}},
-           {"check", "checking the old version", Watch{true}}}};
+  using Backup = UpdateOrder::Backup;
+  const auto either = [&](const Step& in_place, const Step& of_stack) {
+    return of_host ? in_place : of_stack;
+  };
+  const PlannedStep pull{"pull", "pulling its images", either(Pull{}, FetchImages{})};
+  if (order.backup == Backup::kNeedless) return {{pull, {"up", "updating its services", Roll{}}}};
+  return {
+      {pull,
+       {"note_ports", "noting how it answers", NotePorts{}},
+       {"try_point", "preparing its way back", TakeBackup{false}},
+       {"stop", "stopping it", either(RunCompose{kStop}, Stop{})},
+       {"point", order.backup == Backup::kPoint ? "taking a restore point" : "taking a snapshot",
+        TakeBackup{true}},
+       {"up", "starting the new version", either(RunCompose{kUp}, StartNew{}), of_host},
+       {"watch", "watching the new version for " + span_text(order.watch), Watch{false}}},
+      "watch",
+      {{"examine", "reading its log", Examine{}},
+       {"restore", "bringing back its old data and images", RestoreBackup{}},
+       {"start", "starting the old version", either(StartOld{}, StartAgain{})},
+       {"check", "checking the old version", Watch{true}}}};
 }
 
 Drill::Step drill_step_named(const std::string& name) {
@@ -169,7 +177,7 @@ Plan plan_of(const Operation& operation) {
     case Kind::kEject:
       return eject_plan();
     case Kind::kUpdate:
-      return update_plan(operation.update);
+      return update_plan(operation.update, operation.of_host);
     case Kind::kDeploy:
       break;
   }

@@ -79,12 +79,20 @@ struct UpdateWork {
     kUp,
     kLook,      ///< gives a WatchedProject
     kReadLog,   ///< the same, with the log of UpdateOrder::culprit
-    kRestore,   ///< begins the restore of UpdateOrder::point
+    kSnapshot,  ///< gives its ID
+    kRestore,   ///< begins the restore of UpdateOrder::snapshot
     kGiveBack,  ///< the old containers' tags, and starts them. Gives a note for the user.
   };
   Job job;
   UpdateOrder order;
   Duration patience;
+  std::string project = {};  ///< of the operation
+};
+/// POST /kith/v1/images/fetch on that host. Gives its answer.
+struct FetchImage {
+  NodeId host;
+  std::string service_id;
+  std::string pin;
 };
 /// Of the standby that has all that was written to the item's part before `written`. Gives a
 /// PointAnswer.
@@ -93,8 +101,9 @@ struct RequestPoint {
   Instant written;
 };
 
-using Action = std::variant<SetSpec, Remove, SetConfigLabels, HandOver, RequestMove, Ping,
-                            ProbePort, RestoreCall, LocalWork, UpdateWork, RequestPoint>;
+using Action =
+    std::variant<SetSpec, Remove, SetConfigLabels, HandOver, RequestMove, Ping, ProbePort,
+                 RestoreCall, LocalWork, UpdateWork, FetchImage, RequestPoint>;
 /// For a header that only passes an action on.
 struct Call {
   Action action;
@@ -210,12 +219,12 @@ struct OnThisHost {
   LocalWork::Job job;
 };
 
-// Of an update: steps_update.cc.
+// Of an update: steps_update.cc and steps_watch.cc.
 
 struct Pull {};
 struct NotePorts {};
-struct TakePoint {
-  bool at_stop = false;  ///< otherwise it only proves that the standby keeps points
+struct TakeBackup {
+  bool at_stop = false;  ///< otherwise it only finds out which kind it can take
 };
 struct RunCompose {
   UpdateWork::Job job;
@@ -225,13 +234,23 @@ struct Watch {
 };
 /// Finds out whether the new version may have run.
 struct Examine {};
-struct RestorePoint {};
+struct RestoreBackup {};
 struct StartOld {};
 
-using Step = std::variant<Stop, Start, AwaitReady, AwaitStandby, Move, CancelMove, SetHome, Leave,
-                          Return, Check, DiscardEarlier, Download, SwapData, Prune, Define, Unstage,
-                          Command, Cover, RemoveObjects, OnThisHost, Pull, NotePorts, TakePoint,
-                          RunCompose, Watch, Examine, RestorePoint, StartOld>;
+// Of the update of a stack: steps_stack_update.cc.
+
+struct FetchImages {};
+struct StartNew {};
+/// Those services that the update has stopped.
+struct StartAgain {};
+/// One service after the other, each by its own update_config.
+struct Roll {};
+
+using Step =
+    std::variant<Stop, Start, AwaitReady, AwaitStandby, Move, CancelMove, SetHome, Leave, Return,
+                 Check, DiscardEarlier, Download, SwapData, Prune, Define, Unstage, Command, Cover,
+                 RemoveObjects, OnThisHost, Pull, NotePorts, TakeBackup, RunCompose, Watch, Examine,
+                 RestoreBackup, StartOld, FetchImages, StartNew, StartAgain, Roll>;
 
 [[nodiscard]] Next advance(const Stop& step, Turn& turn);
 [[nodiscard]] Next advance(const Start& step, Turn& turn);
@@ -255,12 +274,16 @@ using Step = std::variant<Stop, Start, AwaitReady, AwaitStandby, Move, CancelMov
 [[nodiscard]] Next advance(const OnThisHost& step, Turn& turn);
 [[nodiscard]] Next advance(const Pull& step, Turn& turn);
 [[nodiscard]] Next advance(const NotePorts& step, Turn& turn);
-[[nodiscard]] Next advance(const TakePoint& step, Turn& turn);
+[[nodiscard]] Next advance(const TakeBackup& step, Turn& turn);
 [[nodiscard]] Next advance(const RunCompose& step, Turn& turn);
 [[nodiscard]] Next advance(const Watch& step, Turn& turn);
 [[nodiscard]] Next advance(const Examine& step, Turn& turn);
-[[nodiscard]] Next advance(const RestorePoint& step, Turn& turn);
+[[nodiscard]] Next advance(const RestoreBackup& step, Turn& turn);
 [[nodiscard]] Next advance(const StartOld& step, Turn& turn);
+[[nodiscard]] Next advance(const FetchImages& step, Turn& turn);
+[[nodiscard]] Next advance(const StartNew& step, Turn& turn);
+[[nodiscard]] Next advance(const StartAgain& step, Turn& turn);
+[[nodiscard]] Next advance(const Roll& step, Turn& turn);
 
 // What holds before each step of its kind. Nothing: the step decides.
 [[nodiscard]] std::optional<Next> guard_drill(Turn& turn);

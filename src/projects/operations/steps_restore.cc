@@ -7,13 +7,13 @@
 #include "base/json.h"
 #include "base/shell_word.h"
 #include "projects/hosts/unit_status.h"
-#include "projects/lifecycle.h"
 #include "projects/operations/plans.h"
 #include "projects/places.h"
 #include "snapshots/definitions.h"
 #include "state/daily_labels.h"
 #include "state/data_jobs.h"
 #include "state/in_place.h"
+#include "state/lifecycle.h"
 
 namespace kith::op {
 namespace {

@@ -4,12 +4,13 @@
 
 #include "base/json.h"
 #include "projects/hosts/unit_status.h"
-#include "projects/lifecycle.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/operations/steps.h"
 #include "projects/protection.h"
 #include "snapshots/definitions.h"
+#include "state/daily_labels.h"
 #include "state/leave.h"
+#include "state/lifecycle.h"
 #include "state/unit_service.h"
 
 namespace kith::op {
@@ -183,6 +184,8 @@ Next advance(const Stop& /*step*/, Turn& turn) {
     if (!is_stopped(service->doc.spec) && (cycle || !is_needed(*service, left))) {
       Json spec = Json::parse(service->doc.spec_json);
       mark_stopped(spec, std::nullopt);
+      if (turn.operation.kind == Operation::Kind::kUpdate)
+        spec["Labels"][kUpdateStopLabel] = "true";
       return SetSpec{service->doc.id, service->version_index, dump(spec)};
     }
   return await_stop(left, turn);

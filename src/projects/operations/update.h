@@ -26,10 +26,22 @@ struct PulledImages {
 };
 
 struct UpdateOrder {
-  std::string member = {};          ///< a project of the protected host
-  std::set<std::string> tags = {};  ///< that have moved in their registries
-  std::string home = {};            ///< the user's, for Compose
-  std::string docker_config = {};   ///< the folder with the user's logins
+  /// What an undo restores. The update takes the first of these that it can get.
+  enum class Backup : uint8_t {
+    kPoint,
+    kSnapshot,
+    kNone,      ///< it goes on only if `without_backup`
+    kNeedless,  ///< the services have no data, and roll
+  };
+  /// A project of the protected host, a stack, or a service that is in none.
+  std::string member = {};
+  std::set<std::string> tags = {};               ///< of a protected host: those that have moved
+  std::map<std::string, std::string> pins = {};  ///< else: by service, its new ImagePin as JSON
+  Backup backup = Backup::kPoint;
+  bool without_backup = false;     ///< the user has accepted that
+  std::string lacks = {};          ///< why it has no better backup
+  std::string home = {};           ///< the user's, for Compose
+  std::string docker_config = {};  ///< the folder with the user's logins
   Duration watch = std::chrono::minutes(2);
   Duration min_age = {};
   bool retries = false;                 ///< also an image that it has run
@@ -37,14 +49,22 @@ struct UpdateOrder {
   std::vector<DrillPort> ports = {};
   // Progress:
   PulledImages pulled = {};
+  bool awaits_consent = false;  ///< it has ended for the lack of a backup
   bool stopped = false;
-  int64_t point = 0;  ///< that was taken at the stop. From then on the new version may have run.
-  WallTime started = {};        ///< the new version
-  bool migrated = false;        ///< the undo has to restore the point
-  std::string taken_from = {};  ///< the host that was the primary before
-  std::string culprit = {};     ///< the container that has failed, if the watch knows it
-  std::string log = {};         ///< its last lines
+  /// The time of the backup at the stop. From then on the new version may have run.
+  int64_t point = 0;
+  std::string snapshot = {};                         ///< the ID of that backup, if it has one
+  std::map<std::string, uint64_t> generations = {};  ///< that it has given to the services
+  WallTime started = {};                             ///< the new version
+  bool migrated = false;                             ///< the undo has to restore the point
+  std::string taken_from = {};                       ///< the host that was the primary before
+  std::string culprit = {};  ///< the container that has failed, if the watch knows it
+  std::string log = {};      ///< its last lines
   bool operator==(const UpdateOrder&) const = default;
+
+  [[nodiscard]] std::string restore_command() const {
+    return "`kith snapshot restore " + member + " " + snapshot + "`";
+  }
 };
 
 /// One container of the project, as Docker shows it now.
@@ -58,6 +78,7 @@ struct WatchedContainer {
   int exit_code = 0;
   int restarts = 0;
   int64_t started_ms = 0;
+  std::string reason = {};  ///< of a service: what is wrong with it
 };
 
 struct WatchedProject {

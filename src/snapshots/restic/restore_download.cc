@@ -53,13 +53,17 @@ std::vector<DataTree> trees_for(const NodeId& host, const RestoreRecord& record,
   return out;
 }
 
+ImageEngines image_engines(Loop& loop, Cluster& cluster) {
+  return {loop,
+          HttpClient(loop, StreamAddress::local(cluster.engine_socket())),
+          {},
+          {},
+          [&cluster](const std::string&) { return like_hosts(cluster); }};
+}
+
 RestoreDownload::RestoreDownload(OpenSnapshot snapshot)
     : RestoreWork(std::move(snapshot)),
-      engines_{snapshot_.loop,
-               HttpClient(snapshot_.loop, StreamAddress::local(snapshot_.cluster.engine_socket())),
-               {},
-               {},
-               [this](const std::string&) { return like_hosts(snapshot_.cluster); }} {}
+      engines_(image_engines(snapshot_.loop, snapshot_.cluster)) {}
 
 void RestoreDownload::start(std::vector<ImageRequest> images, std::string note,
                             std::map<std::string, UnitProject> members) {

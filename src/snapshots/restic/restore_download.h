@@ -14,6 +14,9 @@ namespace kith {
 [[nodiscard]] std::vector<DataTree> trees_for(const NodeId& host, const RestoreRecord& record,
                                               const RestoreSource& source);
 
+/// This host's engine, and those of the hosts with its architecture.
+[[nodiscard]] ImageEngines image_engines(Loop& loop, Cluster& cluster);
+
 /// Brings a snapshot to this host, and touches nothing that runs. After a success, the data is
 /// verified and on disk. The answer has `losses` if the record skips some, `lacking` for the
 /// images that it has done without, and `adds` as in Staging.

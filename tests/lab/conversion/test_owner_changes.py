@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import time
 
 import images
 import postgres_major
@@ -58,10 +59,12 @@ def the_standby_gets_what_is_mounted_and_after_a_restart_what_is_at_the_path(lab
                      "rm -r dist; mkdir dist; echo new > dist/page")
     book.inside(home, "echo mounted > /data/rows; echo mounted > /single")
     assert (found := copies()) == ["mounted", "mounted", "new"], found
+    before = time.strftime("%FT%TZ", time.gmtime())
+    wait_for(lambda: time.strftime("%FT%TZ", time.gmtime()) > before, 5, "that second is over")
     book.shell(home, "kith restart")
     assert book.inside(home, "cat /data/rows /single /dist/page").split() == copies() == ["new"] * 3
-    earlier, = [name for name, _ in kept(home) if name.startswith(f"{book.folder}/data@earlier-")]
-    assert book.exported(standby, earlier, "rows") == "mounted" and "Kept data" not in warnings(home)
+    book.shell(standby, f"kith snapshot restore book --at {before} --path {book.folder}/data --into ../before")
+    assert book.shell(standby, "cat ../before/data/rows").strip() == "mounted" and not kept(home) and "Kept data" not in warnings(home)
 
     book.shell(home, "kith stop; rm data; mkdir data; echo third > data/rows; kith move --stack book h2; kith start")
     assert book.inside(standby, "cat /data/rows") == "third"

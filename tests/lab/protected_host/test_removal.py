@@ -139,7 +139,6 @@ def a_purge_removes_only_what_another_host_has(lab):
     home.wait_protected(nas)
     home.compose("todo", "stop && cd .. && mv todo before && cp -a before todo && cd todo && echo new > data/index.html")
     home.compose("todo", "start")
-    wait_for(lambda: "todo@earlier-" in home.run(nas, "kith volume ls"), 60, "the standby keeps the files that differ", every=1)
     home.wait_protected(nas)
     home.run(nas, "kith eject --all --yes")
     wait_for(lambda: not nuc.docker("ps", "-aq"), 60, "the standby has removed its containers")

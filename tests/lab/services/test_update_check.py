@@ -69,11 +69,12 @@ def an_update_rolls_services_and_asks_before_one_with_data(lab):
     push(lab[1], "3")
     said = host.cli("update", "--all", timeout=200)
     assert [running(lab, name) for name in ("web", "worker", "shop_app", "own")] == [["3"], ["3"], ["2"], ["own"]], said
-    assert "shop has data" in said and "steady is up to date" in said, said
+    assert "could not undo an update of shop" in said and "steady is up to date" in said, said
     assert host.cli("update", "shop", check=False).returncode == 1 and running(lab, "shop_app") == ["2"]
-    host.cli("update", "shop", "--yes", timeout=200)
+    host.cli("update", "shop", "--yes", "--watch=1", timeout=200)
     assert running(lab, "shop_app") == ["3"] and check(host, "shop", "web")[1] == {"shop_app": "current", "web": "current"}
-    wait_for(lambda: "The deploy of shop on h1: finished" in lab[1].cli("history", "--updates"), 30, "the history has it", every=1)
+    for kind in ("deploy", "update"):
+        wait_for(lambda: f"The {kind} of shop on h1: finished" in lab[1].cli("history", "--updates"), 30, "the history has it", every=1)
 
 
 @case(hosts=2, engine="28-containerd", seconds=240)

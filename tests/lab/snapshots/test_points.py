@@ -152,6 +152,20 @@ def points_outlive_a_deleted_volume_and_a_large_deletion(lab):
     assert "is gone, or is no restore point" in home.refused(home.primary, "kith snapshot restore pics point-9999999999999")
 
 
+@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, seconds=600)
+def a_point_holds_what_was_replaced_also_once_the_project_is_removed(lab):
+    home = Shop(lab)
+    good, then = home.state(), moment(home, "shop")
+    home.compose("shop", "stop && mv data before && mkdir data && echo new >data/index.html && docker compose start")
+    home.wait_protected(home.primary)
+    assert "@earlier" not in home.run(home.primary, "kith volume ls")
+    home.compose("shop", "down -v && cd .. && rm -r shop")
+    wait_for(lambda: "shop" not in home.projects(home.primary), 120, "the project is no longer listed", every=1)
+    assert re.search(r"shop +\d+ +20\d\d-.* h2\n", home.run(home.primary, "kith snapshot ls shop"))
+    home.restore(f"--at {then}")
+    assert home.state() == good and home.get(8002).strip() == "wiki ok"
+
+
 @case(needs=(versions.compose,), agents=False, witness=True, seconds=600)
 def a_point_brings_back_the_image_that_an_update_has_replaced(lab):
     home = Homelab(lab)
@@ -187,6 +201,12 @@ def a_stack_with_a_standby_has_points(lab):
     then = ranges(lab[0])["shop"]["newest_ms"]
     inside("rm /rows/a; echo second >/rows/b")
     lab[1].cli("snapshot", "restore", "shop", f"point-{then}", "--yes", timeout=200)
+    assert inside("cat /rows/*").split() == ["first"]
+    assert "is gone, or is no restore point" in lab[1].cli("snapshot", "restore", "shop", f"point-{then + 1}", check=False).stderr
+
+    lab[0].kith_docker("stack", "rm", "shop")
+    wait_for(lambda: not any(host.engine.containers("shop_db") for host in lab), 60, "it is gone", every=0.5)
+    lab[0].cli("snapshot", "restore", "shop", f"point-{then}", "--yes", timeout=200)
     assert inside("cat /rows/*").split() == ["first"]
 
 

@@ -3,10 +3,12 @@
 import json
 import time
 
+import outside
 import versions
 from cases import case
 from homelab import Homelab, service, site, starts, unit_record
 from lab import image_tar
+from outside import RestServer
 from polling import wait_for
 from registry import AT, Registry
 
@@ -266,3 +268,146 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
             home.boot(first)
             home.registry.serve(first)
             home.wait_protected(second, timeout=180)
+
+
+class Stack(Shop):
+    """The same project as services."""
+
+    def __init__(self, lab, protected=True, **app):
+        Homelab.__init__(self, lab)
+        self.registry = Registry(lab, public=True)
+        self.publish(1)
+        self.publish(0, image=BASE)
+        app = service(PROGRAM, image=APP, depends_on=["db"], volumes=["data:/data", "rows:/rows"], **{"ports": ["8001:8001"], **app})
+        self.write("shop/compose.yaml", json.dumps({"services": {"db": service(image=BASE), "app": app}, "volumes": {"rows": {}, "data": {}}}))
+        self.run(self.primary, f"cd shop; kith protect --yes --address {self.floating}" if protected else "cd shop; kith deploy")
+        self.address = self.floating if protected else self.primary.address
+
+    def inside(self, command):
+        said = wait_for(lambda: self.run(self.primary, f"kith exec -T shop_app sh -c '{command}; echo .'"), 90, "it runs", every=1)
+        return said.strip().removesuffix(".").strip()
+
+    def page(self):
+        return self.get(8001, address=self.address).strip()
+
+    def wait_copied(self):
+        begun = time.monotonic()
+
+        def caught_up():
+            waited, state = time.monotonic() - begun, self.projects(self.primary)["shop"]
+            assert state["protection"] in ("protected", "manual") and state["lag_ms"] < 1000 * waited, state["summary"]
+            return True
+
+        wait_for(caught_up, 150, "the stack is protected", every=0.5)
+
+    def fail_once(self, number, fault, log):
+        self.inside(f"echo row {number} >>/rows/log")
+        self.publish(2, f"FAULT={fault}")
+        said = self.refused(self.standby, "kith update shop --watch 40 --timeout 30")
+        assert "was undone" in said and "shop_app" in said and log in said and "kith volume export" in said, said
+        assert self.page() == "version 1" and self.inside("cat /rows/log").endswith(f"row {number}\nstop of 1"), said
+        (alert,) = self.faults()
+        assert log in alert["output"], alert
+
+
+@case(hosts=2, agents=False, patient=True, seconds=900)
+def a_stack_with_a_standby_goes_back_to_its_point(lab):
+    home = Stack(lab)
+    for number, (fault, log) in enumerate((("crash", "no column 'price'"), ("late", "out of patience"))):
+        home.wait_copied()
+        home.fail_once(number, fault, log)
+    assert "has been undone before" in home.run(home.primary, "kith update --all")
+
+    home.wait_copied()
+    home.publish(3)
+    said = home.run(home.primary, "kith update --all --watch 5")
+    assert f"shop runs the new {APP}" in said and home.page() == "version 3" and not home.faults(), said
+    assert home.primary.kith.get("/services/shop_app")["PreviousSpec"]["Mode"]["Replicated"]["Replicas"] == 1
+    home.run(home.primary, said.split("`")[1] + " --yes")
+    assert home.inside("cat /rows/schema; echo $VERSION").split() == ["1", "1"]
+    assert [one["result"] for one in home.standby.kith.get("/kith/v1/updates/history")][:3] == ["finished", "undone", "undone"]
+
+
+@case(hosts=2, agents=False, patient=True, images=("restic",), needs=(outside.programs,), seconds=900)
+def a_stack_without_a_standby_asks_or_uses_a_snapshot(lab):
+    home = Stack(lab, protected=False, ports=[], deploy={"labels": {"traefik.http.routers.shop.rule": "Host(`shop.test`)"}})
+    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --no-resolve-image --name proxy --network shop_default -p 80:80 "
+                           "lab:1 nc -ll -p 80 -e nc shop_app 8001")
+    home.wait_page(80, "version 1", address=home.address)
+    home.publish(2, "PORT=9000")
+    said = home.refused(home.primary, "kith update shop </dev/null")
+    assert "no standby has all of its data" in said and "kith snapshot setup" in said and "Add --yes" in said, said
+    assert "It is left alone" in home.run(home.primary, "kith update --all") and home.inside("cat /rows/schema") == "1"
+
+    home.run(home.primary, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly")
+    home.inside("echo row >>/rows/log")
+    said = home.refused(home.standby, "kith update shop --timeout 40")
+    assert "shop.test does not answer as before" in said and "A snapshot is its way back" in said and "was undone" in said, said
+    assert home.inside("cat /rows/schema /rows/log").splitlines() == ["1", "row", "stop of 1"]
+
+    home.run(home.primary, "kith snapshot off")
+    home.publish(3, "FAULT=late")
+    said = home.refused(home.primary, "kith update shop --yes --watch 40")
+    assert "the new version stays" in said and home.inside("cat /rows/schema; echo $VERSION").split() == ["3", "3"], said
+    assert "out of patience" in home.faults("operation_failed")[0]["output"]
+
+
+@case(hosts=2, needs=(versions.compose, outside.programs), agents=False, patient=True, images=("restic",), seconds=900)
+def a_protected_host_without_points_uses_a_snapshot(lab):
+    home = Shop(lab)
+    home.standby.stop_agent()
+    home.standby.start_agent(volumes={"points_percent": 0})
+    home.protect_all()
+    home.run(home.primary, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly")
+    home.inside("echo row >>/rows/log")
+    home.publish(2, "FAULT=crash")
+    wiki = starts(home.primary)["wiki-app-1"]
+    said = home.refused(home.primary, "kith update shop --timeout 40")
+    assert "A snapshot is its way back" in said and "was undone" in said and home.get(8001).strip() == "version 1", said
+    assert home.inside("cat /rows/log").splitlines() == ["row", "stop of 1"] and starts(home.primary)["wiki-app-1"] == wiki
+
+
+@case(agents=False, witness=True, disk_mb=4000, seconds=1500)
+def a_stack_is_back_after_a_power_cut_at_each_step(lab):
+    home = Stack(lab)
+    home.publish(2, "FAULT=late")
+    for number, step in enumerate(("point", "up", "watch", "restore")):
+        first, second = home.primary, home.standby
+        wait_for(lambda: home.projects(first)["shop"]["protection"] == "protected", 120, "the failover is automatic", every=1)
+        home.inside(f"echo row {number} >>/rows/log")
+        home.wait_copied()
+        known = {one["id"] for one in first.kith.get("/kith/v1/operations")}
+        command = home.witness.spawn(home.witness.binary, "--socket", home.witness.kith_socket, "update", "shop", "--watch=40", "--timeout=60")
+        wait_for(lambda: [one for one in first.kith.get("/kith/v1/operations") if one["id"] not in known], 60, "it has begun", every=0.05)
+        home.wait_update(step)
+        home.cut_power(first)
+        command.kill()
+        home.primary, home.standby = second, first
+        home.wait_update("its end")
+        home.wait_page(8001, "version 1", address=home.address)
+        assert f"row {number}" in home.inside("cat /rows/log") and home.inside("cat /rows/schema") == "1", step
+        home.boot(first)
+        home.registry.serve(first)
+        home.wait_copied()
+
+
+@case(hosts=2, agents=False, patient=True, seconds=600)
+def a_schedule_updates_a_stack_and_rolls_a_service_once(lab):
+    home = Stack(lab)
+    web = f"{AT}/web:latest"
+    home.publish(1, image=web)
+    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --name web --update-failure-action rollback "
+                           f"{web} sh -c 'test $VERSION = 1 && exec sleep 3600'")
+    home.wait_copied()
+    home.publish(2)
+    home.publish(2, image=web)
+    soon = time.gmtime(time.time() + 65)
+    home.run(home.standby, f"kith update --all --schedule '{soon.tm_min} {soon.tm_hour} * * *' --watch 1")
+
+    def history():
+        return {(one["kind"], one["project"], one["result"]) for one in home.standby.kith.get("/kith/v1/updates/history")}
+
+    wanted = {("deploy", "web", "finished"), ("update", "shop", "finished"), ("update", "web", "undone")}
+    wait_for(lambda: history() == wanted, 200, "both were tried", every=1)
+    assert home.page() == "version 2" and [one["subject"] for one in home.faults()] == ["web"]
+    assert "web is left alone" in home.run(home.primary, "kith update --all")

@@ -1,4 +1,4 @@
-#include "projects/lifecycle.h"
+#include "state/lifecycle.h"
 
 #include <algorithm>
 #include <charconv>
@@ -27,6 +27,7 @@ void mark_stopped(Json& spec, std::optional<uint32_t> grace_s) {
       global ? "global" : dump(std::exchange(spec["Mode"]["Replicated"]["Replicas"], 0));
   if (global) spec["TaskTemplate"]["Placement"]["Constraints"].push_back(kStoppedConstraint);
   spec["Labels"][kStoppedLabel] = count;
+  spec["Labels"].erase(kUpdateStopLabel);
   spec["Labels"].erase(kStopTimeoutLabel);
   if (grace_s) spec["Labels"][kStopTimeoutLabel] = std::to_string(*grace_s) + "s";
 }
@@ -43,6 +44,7 @@ void mark_started(Json& spec) {
     constraints.erase(std::find(constraints.begin(), constraints.end(), kStoppedConstraint));
   }
   spec["Labels"].erase(kStoppedLabel);
+  spec["Labels"].erase(kUpdateStopLabel);
   spec["Labels"].erase(kStopTimeoutLabel);
 }
 
