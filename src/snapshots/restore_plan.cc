@@ -354,7 +354,9 @@ class RestorePlanner {
     });
     if (hosts.empty()) return nullptr;
     return std::ranges::max(hosts, {}, [&](const NodeView* node) {
-      return std::tuple(twins ? 0 : uses_on(node->id, contents), node->name == part.from,
+      // Without a copy set, only its own host can read a restore point.
+      return std::tuple(std::ranges::count(part.points, node->id, &PointRef::host),
+                        twins ? 0 : uses_on(node->id, contents), node->name == part.from,
                         node->id == site_.self);
     });
   }

@@ -38,6 +38,8 @@ struct Updating : Home {
                                     {"app old", "backup same"},
                                     {{"app:1", "new"}},
                                     {now.wall.ms - 3'600'000}});
+    if (asked.job == Job::kSnapshot)
+      return has_repository ? Result<std::string>("5e1f") : fail("snapshots are off");
     if (asked.job == Job::kUp) started = now.mono, is_new = true;
     if (asked.job == Job::kRestore) {
       restored_after = now.mono - started, is_new = false;
@@ -46,8 +48,9 @@ struct Updating : Home {
                                   .kind = Operation::Kind::kRestore,
                                   .state = State::kFinished,
                                   .started = now.wall})
-          .restore = {.record = {.project = unit->name, .snapshot = "point-7", .member = "mail"},
-                      .defined = true};
+          .restore = {
+          .record = {.project = unit->name, .snapshot = asked.order.snapshot, .member = "mail"},
+          .defined = true};
     }
     WatchedProject found{{{"mail-app-1", "app", is_new ? "new" : "old", true, false, "", 0, 0, 1},
                           {"mail-backup-1", "backup", "same", true, false, "", 0, 0, 1}}};
@@ -58,7 +61,9 @@ struct Updating : Home {
   Result<std::string> answer_to(const op::Action& action) {
     if (const auto* asked = std::get_if<op::UpdateWork>(&action)) return work(*asked);
     if (std::holds_alternative<op::RequestPoint>(action))
-      return json_text(PointAnswer{{{.items = mail().items, .times = {7}}}});
+      return has_points ? Result<std::string>(
+                              json_text(PointAnswer{{{.items = mail().items, .times = {7}}}}))
+                        : fail("points are off");
     return is_new && now.mono - started >= silent_after ? "0" : "3";
   }
 
@@ -80,6 +85,8 @@ struct Updating : Home {
 
   std::function<void(WatchedProject&, Duration)> behave = [](WatchedProject&, Duration) {};
   Duration silent_after = 1h;
+  bool has_points = true;
+  bool has_repository = true;
   bool is_new = false;
   Instant started;
   std::optional<Duration> restored_after;
@@ -203,6 +210,27 @@ TEST_CASE_FIXTURE(Updating, "update: one whose project was left does not refuse 
   known.all = {std::get<op::Runner::Store>(runner.advance(seen)).record};
   CHECK(known.all.front().active());
   CHECK(known.check(Activity::kMove, unit->name));
+}
+
+TEST_CASE_FIXTURE(Updating, "update: without a point it takes a snapshot, or needs consent") {
+  has_points = false;
+  silent_after = 0s;
+  const Operation undone = run(planned());
+  CHECK(undone.rolled_back());
+  CHECK(restores.at(0).restore.record.snapshot == "5e1f");
+  CHECK(std::vector(jobs.begin(), jobs.begin() + 5) ==
+        std::vector{Job::kPull, Job::kSnapshot, Job::kStop, Job::kSnapshot, Job::kUp});
+
+  has_repository = false;
+  jobs.clear();
+  const Operation refused = run(planned());
+  CHECK(refused.update.awaits_consent);
+  CHECK(refused.error == Contains("points are off, and no snapshot was taken: snapshots are off"));
+  CHECK(jobs == std::vector{Job::kPull, Job::kSnapshot});
+
+  CHECK(run(planned({.without_backup = true})).state == State::kFailed);
+  CHECK(std::ranges::count(jobs, Job::kGiveBack) == 0);
+  CHECK(is_new);
 }
 
 TEST_CASE_FIXTURE(Updating, "update: a young image waits, and stops nothing") {

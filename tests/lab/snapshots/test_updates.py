@@ -396,7 +396,7 @@ def a_schedule_updates_a_stack_and_rolls_a_service_once(lab):
     home = Stack(lab)
     web = f"{AT}/web:latest"
     home.publish(1, image=web)
-    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --name web --update-failure-action rollback "
+    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --no-resolve-image --name web --update-failure-action rollback "
                            f"{web} sh -c 'test $VERSION = 1 && exec sleep 3600'")
     home.wait_copied()
     home.publish(2)
