@@ -101,7 +101,8 @@ std::vector<Symptom> operation_symptoms(const Operations& operations,
                              one.subject().name + "`",
                      .host = one.owner_name,
                      .project = one.project});
-    if (one.rolled_back() && operations.now.ms - one.written.ms < kUndoneUpdateShowsMs &&
+    // A service that has rolled back has a warning of its own.
+    if (one.rolled_back() && one.update.stopped && operations.now.ms - one.written.ms < kUndoneUpdateShowsMs &&
         operations.last_update(one.project, one.update.member) == &one)
       out.push_back(undone_update(one));
     if (one.state == Operation::State::kFailed && still_harms(one, health))

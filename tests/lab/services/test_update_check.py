@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import versions
 from app_versions import APP, build, push, running, stack_file, wait_version
@@ -74,7 +75,7 @@ def an_update_rolls_services_and_asks_before_one_with_data(lab):
     host.cli("update", "shop", "--yes", "--watch=1", timeout=200)
     assert running(lab, "shop_app") == ["3"] and check(host, "shop", "web")[1] == {"shop_app": "current", "web": "current"}
     for kind in ("deploy", "update"):
-        wait_for(lambda: f"The {kind} of shop on h1: finished" in lab[1].cli("history", "--updates"), 30, "the history has it", every=1)
+        wait_for(lambda: re.search(f"The {kind} of shop on h.: finished", lab[1].cli("history", "--updates")), 30, "it is listed", every=1)
 
 
 @case(hosts=2, engine="28-containerd", seconds=240)

@@ -237,3 +237,23 @@ def each_point_of_a_busy_database_has_the_rows_of_its_time(lab):
             rig.teller(store).ask(f"put {first_key()}")
             if store == "postgres":
                 rig.run(rig.primary, "docker exec postgres-db-1 psql -U postgres -c 'vacuum full'")
+
+
+@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, long=True, alone=True, disk_mb=26000, seconds=300)
+def a_rewritten_file_of_10_gb_costs_its_points_and_not_the_copy(lab):
+    home = Shop(lab)
+
+    def rewrite(word):
+        home.inside("shop", f"yes {word} | dd of=/rows/disk.img bs=1000000 count=10000 iflag=fullblock conv=notrunc")
+        home.wait_protected(home.primary, timeout=1200)
+
+    rewrite("first")
+    then = moment(home, "shop", "wiki")
+    home.inside("wiki", "echo newer >/data/index.html")
+    rewrite("second")
+    assert "nothing of shop is as old" in home.refused(home.primary, f"kith snapshot restore shop --at {then} --dry-run")
+    home.run(home.primary, f"kith snapshot restore wiki --at {then} --yes")
+    home.wait_page(8002, "wiki ok")
+    home.run(home.primary, f"kith move --all {home.standby.name} --yes")
+    home.primary = home.standby
+    home.inside("shop", "yes second | head -c 10000000000 | cmp - /rows/disk.img")

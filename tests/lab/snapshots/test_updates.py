@@ -1,6 +1,7 @@
 """Updates that undo themselves, with a real registry: docs/guides/updates.md."""
 
 import json
+import subprocess
 import time
 
 import outside
@@ -377,7 +378,8 @@ def a_stack_is_back_after_a_power_cut_at_each_step(lab):
         home.inside(f"echo row {number} >>/rows/log")
         home.wait_copied()
         known = {one["id"] for one in first.kith.get("/kith/v1/operations")}
-        command = home.witness.spawn(home.witness.binary, "--socket", home.witness.kith_socket, "update", "shop", "--watch=40", "--timeout=60")
+        command = home.witness.spawn(home.witness.binary, "--socket", home.witness.kith_socket, "update", "shop", "--watch=40",
+                                     "--timeout=60", stdout=subprocess.DEVNULL)
         wait_for(lambda: [one for one in first.kith.get("/kith/v1/operations") if one["id"] not in known], 60, "it has begun", every=0.05)
         home.wait_update(step)
         home.cut_power(first)
@@ -409,5 +411,5 @@ def a_schedule_updates_a_stack_and_rolls_a_service_once(lab):
 
     wanted = {("deploy", "web", "finished"), ("update", "shop", "finished"), ("update", "web", "undone")}
     wait_for(lambda: history() == wanted, 200, "both were tried", every=1)
-    assert home.page() == "version 2" and [one["subject"] for one in home.faults()] == ["web"]
+    assert home.page() == "version 2" and not home.faults()
     assert "web is left alone" in home.run(home.primary, "kith update --all")
