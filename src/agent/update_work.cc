@@ -58,10 +58,11 @@ class UpdateJob {
 
   Result<std::string> run() {
     using enum op::UpdateWork::Job;
-    if (work_.job == kRestore)
+    if (work_.job == kRestore || work_.job == kRehearse)
       return checked("kith snapshot restore",
                      {"/proc/self/exe", "--socket", agent_.socket(), "snapshot", "restore", "--yes",
-                      "--detach", "--", order_.member, order_.snapshot},
+                      "--for-update", work_.job == kRestore ? "--detach" : "--dry-run", "--",
+                      order_.member, order_.snapshot},
                      work_.patience);
     if (work_.job == kSnapshot) return snapshot();
     if (!order_.pins.empty()) return service_log();
@@ -88,6 +89,9 @@ class UpdateJob {
         SnapshotNews::read(lines->substr(lines->rfind('\n', lines->size() - 2) + 1));
     if (last.state != SnapshotNews::State::kGood) return fail(last.error);
     if (last.gaps) return fail("snapshot " + last.id + " lacks data or an image");
+    for (const std::string& item : order_.written)
+      for (const std::string& what : last.left_out)
+        if (what.starts_with(item + ": ")) return fail("it leaves out " + what);
     return last.id;
   }
 

@@ -826,6 +826,7 @@ class CommandLine {
     restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
     restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
     restore->add_option("--known-hosts", choice.setup.known_hosts, "As for setup")->needs(env);
+    restore->add_flag("--for-update", choice.for_update)->group("");
     CLI::Option* keep =
         restore->add_option("--keep", choice.keep, "Leave this volume or absolute path as it is")
             ->allow_extra_args(false);

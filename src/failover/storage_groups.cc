@@ -8,6 +8,7 @@
 #include "base/defects.h"
 #include "failover/policy.h"
 #include "placement/wishes.h"
+#include "state/daily_labels.h"
 
 namespace kith {
 namespace {
@@ -144,6 +145,15 @@ void join_by_project(const std::vector<StorageUnit>& units, Joiner& joiner) {
       joiner.join(first_unit.emplace(project, i).first->second, i);
 }
 
+/// A protected stack does, and a single replica during its update.
+bool keeps_copies_while_stopped(const StorageView::Service& service) {
+  const auto& labels = service.doc->spec.labels;
+  const auto replicas = labels.find(kStoppedLabel);
+  return !service.needs->copies.project.empty() ||
+         (service.needs->copies.count > 1 && labels.contains(kUpdateStopLabel) &&
+          replicas != labels.end() && replicas->second == "1");
+}
+
 }  // namespace
 
 bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
@@ -173,7 +183,7 @@ std::vector<StorageGroup> storage_groups(const StorageView& view, const StorageH
     if (pinned_replicas(spec))
       for (uint32_t slot = 1; slot <= spec.replicas; ++slot)
         units.push_back({&service, slot, own_copies});
-    else if (is_global(spec) || spec.replicas != 0 || !service.needs->copies.project.empty())
+    else if (is_global(spec) || spec.replicas != 0 || keeps_copies_while_stopped(service))
       units.push_back({&service, 0, own_copies});
   }
   Joiner joiner(units.size());

@@ -26,8 +26,6 @@ namespace {
 constexpr uint32_t kCrashLoopFailures = 3;
 /// As many within this time are one too, however long each run was.
 constexpr Duration kSlowCrashWindow = std::chrono::minutes(15);
-/// From this restart delay on, a command that succeeds is meant to run periodically.
-constexpr Duration kShortestPeriod = std::chrono::minutes(1);
 
 using NodesById = std::map<NodeId, const NodeView*>;
 

@@ -20,6 +20,9 @@
 
 namespace kith {
 
+/// From this restart delay on, a command that succeeds is meant to run periodically.
+constexpr Duration kShortestPeriod = std::chrono::minutes(1);
+
 enum class ServiceState : uint8_t {
   kUp,
   kStarting,   ///< tasks are missing, and nothing is known to be wrong with them

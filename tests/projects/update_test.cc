@@ -218,14 +218,16 @@ TEST_CASE_FIXTURE(Updating, "update: without a point it takes a snapshot, or nee
   const Operation undone = run(planned());
   CHECK(undone.rolled_back());
   CHECK(restores.at(0).restore.record.snapshot == "5e1f");
-  CHECK(std::vector(jobs.begin(), jobs.begin() + 5) ==
-        std::vector{Job::kPull, Job::kSnapshot, Job::kStop, Job::kSnapshot, Job::kUp});
+  CHECK(std::vector(jobs.begin(), jobs.begin() + 6) == std::vector{Job::kPull, Job::kSnapshot,
+                                                                   Job::kRehearse, Job::kStop,
+                                                                   Job::kSnapshot, Job::kUp});
 
   has_repository = false;
   jobs.clear();
   const Operation refused = run(planned());
   CHECK(refused.update.awaits_consent);
-  CHECK(refused.error == Contains("points are off, and no snapshot was taken: snapshots are off"));
+  CHECK(refused.error ==
+        Contains("points are off, and no snapshot has its data: snapshots are off"));
   CHECK(jobs == std::vector{Job::kPull, Job::kSnapshot});
 
   CHECK(run(planned({.without_backup = true})).state == State::kFailed);

@@ -210,6 +210,8 @@ class RestoreCommand {
     for (const Json& item : field(*read, {"items"}))
       items_.push_back({record.project, text_at(item, "from"), text_at(item, "name"),
                         field(item, {"writes"}) == true, field(item, {"live"}) == true});
+    for (const SnapshotItem& item : items_)
+      if (choice_.for_update && client_.member.empty() && !item.writes) kept_.insert(item.name);
     find_kept_in_rests(record);
     return {};
   }
@@ -420,6 +422,9 @@ class RestoreCommand {
   }
 
   Status add_restore(const RestoreRecord& wanted, const std::string& taken) {
+    if (choice_.for_update && choice_.dry_run)
+      for (const Operation& one : live_operations(agent_, wanted.project))
+        if (one.kind == Operation::Kind::kUpdate) client_.within = one.id;
     auto planned = plan_restore_of(client_, latest_record(wanted.project), wanted, taken);
     if (!planned) return fail(planned.error());
     if (wanted.undoes.empty()) planned->restore.taken = parse_time(taken, {}).value_or(WallTime{});

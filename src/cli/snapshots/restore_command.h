@@ -22,6 +22,7 @@ struct SnapshotRestoreChoice {
   std::vector<std::string> keep;   ///< volumes and paths
   bool ignore_missing_images = false;
   bool skip_damaged = false;
+  bool for_update = false;  ///< an update runs it, so what a stack only reads stays as it is
   bool undo = false;
   bool abandon = false;
   bool dry_run = false;

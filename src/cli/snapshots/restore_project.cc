@@ -131,8 +131,10 @@ std::string source_with_time(const RestoreRecord& record, const std::string& tak
 Result<Operation> plan_restore_of(const RestoreClient& client, RestoreRecord latest,
                                   const RestoreRecord& wanted, const std::string& taken) {
   using enum RestoreRecord::Phase;
-  Operation out{
-      .project = wanted.project, .kind = Operation::Kind::kRestore, .patience = client.patience};
+  Operation out{.project = wanted.project,
+                .kind = Operation::Kind::kRestore,
+                .patience = client.patience,
+                .within = client.within};
   if (const Status free = check_overlap(client.agent, out); !free) return fail(free.error());
   const bool whole = wanted.path.empty();
   // The record of a restore is all that keeps single projects of a host stopped.

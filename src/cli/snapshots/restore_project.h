@@ -17,6 +17,7 @@ struct RestoreClient {
   bool quiet = false;                ///< it prints no progress
   std::string member = {};           ///< the one project of a unit that is meant
   std::set<std::string> units = {};  ///< the protected hosts that have snapshots or restores
+  std::string within = {};           ///< as in Operation
 
   /// What the user has named.
   [[nodiscard]] Subject subject(const std::string& project) const {

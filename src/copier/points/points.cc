@@ -60,6 +60,20 @@ Status give_up(PointStore& store, const Error& why) {
   return store.open() && store.cut_off() ? Status{} : store.clear();
 }
 
+/// What was saved in the hour after each point that a replacement has caused.
+int64_t replaced_bytes(const PointStore& store) {
+  constexpr int64_t kReplacingMs = 3'600'000;
+  constexpr int64_t kStaysMs = kEarlierStays / std::chrono::milliseconds(1);
+  const int64_t now = read_now().wall.ms;
+  int64_t sum = 0;
+  int64_t until = 0;
+  for (const Point& point : store.points()) {
+    if (point.stays > now + kLastingMs) until = point.stays - kStaysMs + kReplacingMs;
+    sum += point.at < until ? point.bytes : 0;
+  }
+  return sum;
+}
+
 bool has_point(const PointStore& store, int64_t at) {
   return std::ranges::count(store.points(), at, &Point::at) != 0;
 }
@@ -166,8 +180,8 @@ int64_t Points::used_on(dev_t disk) const {
   return sum;
 }
 
-/// A tenth of the disk stays free. On a fuller one they take a sixteenth of what is free. Deleted
-/// files take no new room, so they do not count for the share while a fifth is free.
+/// A tenth of the disk stays free. On a fuller one they take a sixteenth of what is free. While a
+/// fifth is free, deleted files do not count for the share, nor does replaced content.
 int64_t Points::spare_on(int disk) const {
   const int64_t size = disk_bytes(disk);
   const int64_t used = used_on(disk_of(disk));
@@ -175,7 +189,7 @@ int64_t Points::spare_on(int disk) const {
   const int64_t share = share_of(disk_of(disk), size);
   int64_t held = 0;
   for (const Store& store : loaded())
-    held += store->disk == disk_of(disk) ? store->held_bytes.load() : 0;
+    held += store->disk == disk_of(disk) ? store->held_bytes + replaced_bytes(*store) : 0;
   const int64_t most = share == 0 ? 0 : std::max(share, std::min(share + held, free - size / 5));
   return std::min(most, std::max(free - size / 10, free / 16)) - used;
 }

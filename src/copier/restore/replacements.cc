@@ -406,6 +406,7 @@ Status prepare_swap(CopyHost& host, Swap& swap, std::vector<KeptCopy>& kept) {
     if (!swap.at.empty() || !(whole || is_rest(item)))
       return fail(ErrorCode::kInvalid,
                   "this host has only a standby copy of " + item.text() + ". Restore all of it");
+    host.points.outlive(item, host.trackers);
     if (Status moved = host.places.set_aside(item, Places::Why::kReplaced); !moved) return moved;
   }
   if (item.kind == StorageItem::Kind::kVolume)

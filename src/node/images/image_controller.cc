@@ -137,7 +137,9 @@ void ImageController::read_service(const std::string& name, Instant now) {
   if (pins == before) return;
   pinned_containers_.erase(name);
   if (exists && before.current) stock_.replaced(before.current->pin);
-  if (exists && before.previous) stock_.replaced(*before.previous);
+  // A mere stop ends the previous version too, and the restore that follows may need its image.
+  if (exists && before.previous && pins.current != before.current)
+    stock_.replaced(*before.previous);
   plan_outdated_ = true;
   list_by(now + kSettle);
 }

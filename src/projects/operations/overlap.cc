@@ -83,6 +83,12 @@ bool makes_obsolete(const Operation& begun, const Operation& failed) {
          failed.update.member == begun.restore.record.member;
 }
 
+/// The host to which a user moves a project takes over the update of the one that has failed.
+bool go_on_together(const Operation& move, const Operation& update) {
+  return move.kind == Operation::Kind::kMove && update.kind == Operation::Kind::kUpdate &&
+         update.active() && (update.update.stopped || !update.update.taken_from.empty());
+}
+
 std::string in_the_way(const Operation& one) {
   const std::string of = " -p " + one.subject().name + "`";
   return one.title() + " is under way on " + one.owner_name + ": " + one.doing +
@@ -175,8 +181,8 @@ Status Operations::check(Activity activity, const std::string& project,
 std::vector<Operation> Operations::replaced_by(const Operation& begun) const {
   std::vector<Operation> out;
   for (const Operation& one : all)
-    if (one.project == begun.project && one.id != begun.within &&
-        (one.kind != Operation::Kind::kMove || begun.update.taken_from.empty()) &&
+    if (one.project == begun.project && one.id != begun.within && !go_on_together(one, begun) &&
+        !go_on_together(begun, one) &&
         ((one.state == Operation::State::kFailed && makes_obsolete(begun, one)) ||
          (one.active() && rule_for(one, activity_of(begun.kind)) != Overlap::kAllowed)))
       out.push_back(one);

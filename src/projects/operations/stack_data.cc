@@ -57,11 +57,13 @@ StackData stack_data(const Project& project, const std::string& member, const Cl
   const StorageHosts hosts(storage);
   const Project own{project.name, updated_services(project, member)};
   std::set<const CopySet*> sets;  // null stands for data that none has
-  std::set<StorageItem> written;
+  std::set<StorageItem>& written = out.written;
   for (const Place& place : places_of(own, view, view.self)) {
     const ServiceDoc& doc = own.service(place.name)->doc;
     const CopySet* set = view.placement->plan.copy_set_of(place.slot);
     bool has_data = has_anonymous_volume(doc, view);
+    for (const auto& [path, name] : place.anonymous)
+      written.insert({StorageItem::Kind::kVolume, name});
     if (has_data) sets.insert(place.spread ? nullptr : set);
     for (const MountSpec& mount : doc.spec.mounts)
       if (!mount.read_only && shared_volume(mount.driver, mount.driver_options))

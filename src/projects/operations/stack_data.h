@@ -14,7 +14,8 @@ namespace kith {
                                                                 const std::string& member);
 
 struct StackData {
-  bool any = false;              ///< it writes to a volume or folder
+  bool any = false;  ///< it writes to a volume or folder
+  std::set<StorageItem> written = {};
   const CopySet* set = nullptr;  ///< the one that has all of that
   std::string beyond_undo = {};  ///< why no restore could bring it back
   /// Performs its update: the host with the data, or the standby that is about to take over. None:

@@ -80,6 +80,7 @@ struct UpdateWork {
     kLook,      ///< gives a WatchedProject
     kReadLog,   ///< the same, with the log of UpdateOrder::culprit
     kSnapshot,  ///< gives its ID
+    kRehearse,  ///< plans the following, and changes nothing
     kRestore,   ///< begins the restore of UpdateOrder::snapshot
     kGiveBack,  ///< the old containers' tags, and starts them. Gives a note for the user.
   };

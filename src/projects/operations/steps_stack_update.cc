@@ -1,6 +1,7 @@
 // The steps of `kith update` that only stacks and services have: src/projects/README.md.
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/json.h"
@@ -30,6 +31,11 @@ std::vector<ServiceHealth> health_of(const Turn& turn) {
 
 std::string image_key(const ServiceDoc& doc) {
   return image_pin_of(doc.spec_json).value_or(ImagePin{}).key;
+}
+
+std::string image_id(const std::string& pin_json) {
+  const ImagePin pin = image_pin_from_json(pin_json).value_or(ImagePin{});
+  return pin.digest.empty() ? pin.id : pin.digest;
 }
 
 /// Nothing if the update has no image for it.
@@ -87,8 +93,16 @@ bool has_just_crashed(const TaskRecord& task, const Turn& turn) {
 WatchedContainer watched_service(const ServiceDoc& doc, const ServiceHealth& health,
                                  const Turn& turn) {
   WatchedContainer out{.name = doc.name, .service = doc.name, .image = image_key(doc)};
-  out.runs = health.state == ServiceState::kUp || health.state >= ServiceState::kCompleted;
-  out.restarting = health.problem >= ServiceProblem::kUpdatePaused;
+  // The status goes on calling it a crash loop for a while after it has recovered.
+  const bool has_recovered = health.problem == ServiceProblem::kCrashLoop && !is_job(doc.spec) &&
+                             health.running >= std::max<uint64_t>(1, health.desired);
+  out.runs = health.state == ServiceState::kUp || health.state >= ServiceState::kCompleted ||
+             has_recovered;
+  out.restarting = health.problem >= ServiceProblem::kUpdatePaused && !has_recovered;
+  if (const auto& ran = turn.operation.update.pulled.replicas;
+      health.state == ServiceState::kCompleted && !is_job(doc.spec) && ran.contains(doc.name) &&
+      ran.at(doc.name) != 0 && doc.spec.restart.delay < kShortestPeriod)
+    out.runs = false, out.started_ms = doc.updated.ms;
   out.reason = health.reason;
   bool has_failed_before = false;
   bool fails_check = false;
@@ -151,14 +165,15 @@ Next advance(const FetchImages& /*step*/, Turn& turn) {
   }
   for (const ServiceEntry* service : services_of(turn))
     if (const auto pin = new_pin(order, service->doc)) {
-      pulled.newer[pin->name] = pin->digest.empty() ? pin->id : pin->digest;
+      pulled.newer[pin->name] = image_id(order.pins.at(service->doc.name));
       pulled.built = std::max(pulled.built, pin->created);
     }
   if (const std::vector<FetchImage> all = fetches_of(turn); done < all.size()) return all[done];
   for (const ServiceHealth& health : health_of(turn)) {
     const ServiceDoc& doc = turn.project.service(health.name)->doc;
     pulled.old_images.insert(image_of_service({.service = doc.name, .image = image_key(doc)}));
-    if (!is_stopped(doc.spec)) pulled.replicas[doc.name] = 1;
+    if (!is_stopped(doc.spec))
+      pulled.replicas[doc.name] = health.state == ServiceState::kCompleted ? 0 : 1;
     if (health.problem != ServiceProblem::kNone) pulled.ailing.insert(doc.name);
   }
   return judge_pull(turn);
@@ -197,7 +212,16 @@ Next advance(const Roll& /*step*/, Turn& turn) {
   using enum Operation::State;
   UpdateOrder& order = turn.operation.update;
   Memory& memory = turn.memory;
-  if (order.point == 0) note_new_version(order, turn.view.now.wall.ms, turn);
+  if (order.point == 0) {
+    order.point = (order.started = turn.view.now.wall).ms;
+    // These have nothing to do with each other, so one bad image holds up no other.
+    std::erase_if(order.pins, [&](const auto& one) {
+      return !order.retries && order.rejected.contains(image_id(one.second));
+    });
+    std::erase_if(order.rejected, [&](const std::string& id) {
+      return std::ranges::count(order.pulled.newer | std::views::values, id) == 0;
+    });
+  }
   if (turn.answer && *turn.answer) {
     const ServiceEntry* edited = turn.project.service(memory.subject);
     order.generations[memory.subject] = edited == nullptr ? 0 : edited->doc.generation;
@@ -210,6 +234,7 @@ Next advance(const Roll& /*step*/, Turn& turn) {
     const bool is_old = lacks_new_image(order, service.doc);
     if (is_old && !order.generations.contains(health.name)) {
       memory.subject = health.name;
+      order.rejected.insert(image_id(order.pins.at(health.name)));
       return with_new_image(order, service);
     }
     const std::string why = health.name + " is " + std::string(to_string(health.state)) +

@@ -23,6 +23,7 @@ constexpr Duration kBetweenTries = std::chrono::seconds(3);
 constexpr Duration kToStartContainers = std::chrono::seconds(30);
 /// It may be the first one. The project runs meanwhile.
 constexpr Duration kToUploadSnapshot = std::chrono::hours(3);
+constexpr const char* kRehearsal = "rehearsal";
 constexpr Duration kToReachPoint = std::chrono::seconds(30);
 /// Beyond its own limits. The new version has had too many writes by then.
 constexpr Duration kUndoLapses = std::chrono::minutes(30);
@@ -103,13 +104,6 @@ bool was_disturbed(const Turn& turn) {
 
 UpdateWork update_work(const Turn& turn, UpdateWork::Job job) {
   return {job, turn.operation.update, turn.operation.patience, turn.operation.project};
-}
-
-void note_new_version(UpdateOrder& order, int64_t point, const Turn& turn) {
-  order.point = point;
-  order.rejected.clear();
-  for (const auto& [tag, id] : order.pulled.newer) order.rejected.insert(id);
-  order.started = turn.view.now.wall;
 }
 
 bool is_started_by_kith(const Turn& turn) {
@@ -209,6 +203,21 @@ Next advance(const NotePorts& /*step*/, Turn& turn) {
 Next advance(const TakeBackup& step, Turn& turn) {
   UpdateOrder& order = turn.operation.update;
   int64_t time = turn.view.now.wall.ms;
+  if (order.backup == Backup::kNone && !order.without_backup) {
+    order.awaits_consent = true;
+    return Fail{"kith could not undo it, because " + order.lacks};
+  }
+  if (turn.memory.subject == kRehearsal) {
+    turn.memory.subject.clear();
+    if (turn.answer && !*turn.answer) {
+      order.backup = Backup::kNone;
+      order.lacks = turn.answer->error().message;
+      return Wait{};
+    }
+    if (order.backup == Backup::kSnapshot)
+      turn.operation.add_note("A snapshot is its way back, because " + order.lacks + ".");
+    return order.stopped = true, Done{};
+  }
   std::string id;
   if (order.backup == Backup::kPoint) {
     Next next = take_point(turn, time);
@@ -222,17 +231,21 @@ Next advance(const TakeBackup& step, Turn& turn) {
     if (!step.at_stop) upload.patience = kToUploadSnapshot;
     if (!turn.answer) return upload;
     if (!*turn.answer)
-      return do_without("no snapshot was taken: " + turn.answer->error().message, step, turn);
+      return do_without("no snapshot has its data: " + turn.answer->error().message, step, turn);
     id = **turn.answer;
-    turn.operation.add_note("A snapshot is its way back, because " + order.lacks + ".");
-  } else if (!order.without_backup) {
-    order.awaits_consent = true;
-    return Fail{"kith could not undo it, because " + order.lacks};
   }
-  order.stopped = true;
-  if (!step.at_stop) return Done{};
+  if (!step.at_stop && id.empty()) return order.stopped = true, Done{};
+  if (!step.at_stop) {
+    turn.memory.subject = kRehearsal;
+    UpdateWork rehearsal = update_work(turn, UpdateWork::Job::kRehearse);
+    rehearsal.order.snapshot = id;
+    return rehearsal;
+  }
   order.snapshot = id;
-  note_new_version(order, time, turn);
+  order.point = time;
+  order.rejected.clear();
+  for (const auto& [tag, image] : order.pulled.newer) order.rejected.insert(image);
+  order.started = turn.view.now.wall;
   return Done{};
 }
 

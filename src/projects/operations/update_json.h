@@ -16,9 +16,9 @@ KITH_JSON_ENUM(PortAnswer, kServes)
 KITH_JSON(DrillPort, address, number, before, site, status)
 KITH_JSON(PulledImages, replicas, ailing, old_images, newer, built)
 KITH_JSON_ENUM(UpdateOrder::Backup, kNeedless)
-KITH_JSON(UpdateOrder, member, tags, pins, backup, without_backup, awaits_consent, lacks, snapshot,
-          generations, home, docker_config, watch, min_age, retries, rejected, ports, pulled,
-          stopped, point, started, migrated, taken_from, culprit, log)
+KITH_JSON(UpdateOrder, member, tags, pins, written, backup, without_backup, awaits_consent, lacks,
+          snapshot, generations, home, docker_config, watch, min_age, retries, rejected, ports,
+          pulled, stopped, point, started, migrated, taken_from, culprit, log)
 KITH_JSON(WatchedContainer, name, service, image, runs, restarting, health, exit_code, restarts,
           started_ms, reason)
 KITH_JSON(WatchedProject, containers, stopped, log)

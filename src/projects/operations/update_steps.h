@@ -10,8 +10,6 @@ namespace kith::op {
 [[nodiscard]] bool was_disturbed(const Turn& turn);
 /// Once UpdateOrder::pulled is complete: whether the update goes on.
 [[nodiscard]] Next judge_pull(Turn& turn);
-/// From now on the new version may run.
-void note_new_version(UpdateOrder& order, int64_t point, const Turn& turn);
 [[nodiscard]] UpdateWork update_work(const Turn& turn, UpdateWork::Job job);
 
 /// Of a protected host: kith itself is starting the project's containers.

@@ -152,11 +152,15 @@ def points_outlive_a_deleted_volume_and_a_large_deletion(lab):
     assert "is gone, or is no restore point" in home.refused(home.primary, "kith snapshot restore pics point-9999999999999")
 
 
-@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, seconds=600)
+@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, disk_mb=1900, seconds=600)
 def a_point_holds_what_was_replaced_also_once_the_project_is_removed(lab):
     home = Shop(lab)
+    home.inside("shop", "head -c 240000000 /dev/urandom >/rows/table")  # more than the points' share
     good, then = home.state(), moment(home, "shop")
-    home.compose("shop", "stop && mv data before && mkdir data && echo new >data/index.html && docker compose start")
+    home.compose("shop", "stop && mv data before && mkdir data && echo new >data/index.html")
+    home.run(home.primary, "dd if=/dev/urandom bs=1M count=228 conv=notrunc of=$(docker volume inspect -f {{.Mountpoint}} shop_rows)/table")
+    home.wait_protected(home.primary)
+    home.compose("shop", "start")
     home.wait_protected(home.primary)
     assert "@earlier" not in home.run(home.primary, "kith volume ls")
     home.compose("shop", "down -v && cd .. && rm -r shop")
@@ -206,8 +210,9 @@ def a_stack_with_a_standby_has_points(lab):
 
     lab[0].kith_docker("stack", "rm", "shop")
     wait_for(lambda: not any(host.engine.containers("shop_db") for host in lab), 60, "it is gone", every=0.5)
-    lab[0].cli("snapshot", "restore", "shop", f"point-{then}", "--yes", timeout=200)
-    assert inside("cat /rows/*").split() == ["first"]
+    for _ in ("after the removal", "again"):
+        lab[0].cli("snapshot", "restore", "shop", f"point-{then}", "--yes", timeout=200)
+        assert inside("cat /rows/*; echo later >/rows/c").split() == ["first"]
 
 
 @case(agents=False, needs=(*NEEDS, lambda: images.archive("mariadb")), seconds=1200, **LAB)

@@ -340,7 +340,9 @@ def a_stack_without_a_standby_asks_or_uses_a_snapshot(lab):
     assert "no standby has all of its data" in said and "kith snapshot setup" in said and "Add --yes" in said, said
     assert "It is left alone" in home.run(home.primary, "kith update --all") and home.inside("cat /rows/schema") == "1"
 
-    home.run(home.primary, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly")
+    home.run(home.primary, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly --exclude shop_rows")
+    assert "it leaves out volume shop_rows" in home.refused(home.primary, "kith update shop </dev/null")
+    home.run(home.primary, "kith snapshot setup --exclude ''")
     home.inside("echo row >>/rows/log")
     said = home.refused(home.standby, "kith update shop --timeout 40")
     assert "shop.test does not answer as before" in said and "A snapshot is its way back" in said and "was undone" in said, said
@@ -413,3 +415,48 @@ def a_schedule_updates_a_stack_and_rolls_a_service_once(lab):
     wait_for(lambda: history() == wanted, 200, "both were tried", every=1)
     assert home.page() == "version 2" and not home.faults()
     assert "web is left alone" in home.run(home.primary, "kith update --all")
+
+
+@case(hosts=2, agents=False, patient=True, seconds=900)
+def a_stack_of_docker_s_client_is_judged_by_its_tasks_and_keeps_what_it_reads(lab):
+    home = Stack(lab, protected=False)
+    home.run(home.primary, "cd shop; kith down; mkdir films; echo old >films/a")
+    spec = json.loads(home.file(home.primary, "shop/compose.yaml").read_text())
+    app = spec["services"].pop("app")
+    labels = {"io.kith.volume-copies": "2", "io.kith.volume-binds": f"{home.folder}/shop/films"}
+    rough = '[ "$$FAULT" != done ] || exit 0; [ "$$FAULT" != rough ] || { echo >>/rows/tries; [ $$(wc -l </rows/tries) -gt 4 ] || exit 1; }\n'
+    spec["services"] = {"app": {"image": APP, "command": [*app["command"][:2], rough + app["command"][2]], "ports": app["ports"],
+                                "volumes": [*app["volumes"], f"{home.folder}/shop/films:/films:ro"],
+                                "deploy": {"labels": labels, "restart_policy": {"condition": "on-failure", "delay": "1s"}}}}
+    home.primary.kith_docker("stack", "deploy", "-d", "-c", "-", "shop", text=json.dumps(spec))
+    home.wait_page(8001, "version 1", address=home.address)
+    wait_for(lambda: [one for one in home.primary.kith.get("/kith/v1/points")["projects"] if one["points"]], 90, "there is a point", every=1)
+
+    home.publish(2, "FAULT=done")
+    home.run(home.primary, "docker run -d --name viewer -v shop_rows:/rows:ro lab:1 sleep 999")
+    assert "viewer" in home.refused(home.primary, "kith update shop </dev/null") and home.page() == "version 1"
+    home.run(home.primary, "docker rm -f viewer")
+    said = home.refused(home.primary, "(until kith operation | grep -q watching; do sleep 0.2; done; echo new >shop/films/b) & kith update shop")
+    assert "has exited with status 0" in said and "was undone" in said and home.inside("cat /films/*").split() == ["old", "new"], said
+
+    home.publish(3, "FAULT=rough")
+    wait_for(lambda: "runs the new" in home.run(home.primary, "kith update shop --watch 65"), 120, "it is updated", every=3)
+    assert home.page() == "version 3"
+
+
+@case(hosts=2, agents=False, disk_mb=4000, seconds=600)
+def the_move_after_a_power_cut_finishes_the_update_of_a_stack(lab):
+    home = Stack(lab)
+    first, second = lab
+    home.publish(2, "FAULT=late")
+    home.inside("echo row >>/rows/log")
+    home.wait_copied()
+    command = second.spawn(second.binary, "--socket", second.kith_socket, "update", "shop", stdout=subprocess.DEVNULL)
+    wait_for(lambda: [one for one in second.kith.get("/kith/v1/operations") if one["step"] == "watch"], 120, "it watches", every=0.1)
+    home.cut_power(first)
+    command.kill()
+    home.primary = second
+    wait_for(lambda: second.ready_nodes() == [second.name], 60, "the host is missed", every=0.5)
+    second.cli("move", "--stack", "shop", second.name, "--yes", check=False, timeout=200)
+    home.wait_update("its end")
+    assert home.page() == "version 1" and home.inside("cat /rows/schema /rows/log").split()[:2] == ["1", "row"]
