@@ -145,13 +145,13 @@ void join_by_project(const std::vector<StorageUnit>& units, Joiner& joiner) {
       joiner.join(first_unit.emplace(project, i).first->second, i);
 }
 
-/// A protected stack does, and a single replica during its update.
-bool keeps_copies_while_stopped(const StorageView::Service& service) {
-  const auto& labels = service.doc->spec.labels;
-  const auto replicas = labels.find(kStoppedLabel);
-  return !service.needs->copies.project.empty() ||
-         (service.needs->copies.count > 1 && labels.contains(kUpdateStopLabel) &&
-          replicas != labels.end() && replicas->second == "1");
+/// A single replica keeps its standby copies while an update has stopped it.
+uint32_t replicas_with_storage(const StorageView::Service& service) {
+  const ServiceSpec& spec = service.doc->spec;
+  const auto before = spec.labels.find(kStoppedLabel);
+  const bool pauses = service.needs->copies.count > 1 && spec.labels.contains(kUpdateStopLabel) &&
+                      before != spec.labels.end() && before->second == "1";
+  return pauses && spec.replicas == 0 ? 1 : static_cast<uint32_t>(spec.replicas);
 }
 
 }  // namespace
@@ -180,10 +180,11 @@ std::vector<StorageGroup> storage_groups(const StorageView& view, const StorageH
       return need.data && services_of[need.item] > 1;
     });
     const bool own_copies = spreads(service, hosts, alone);
+    const uint32_t replicas = replicas_with_storage(service);
     if (pinned_replicas(spec))
-      for (uint32_t slot = 1; slot <= spec.replicas; ++slot)
+      for (uint32_t slot = 1; slot <= replicas; ++slot)
         units.push_back({&service, slot, own_copies});
-    else if (is_global(spec) || spec.replicas != 0 || keeps_copies_while_stopped(service))
+    else if (is_global(spec) || replicas != 0 || !service.needs->copies.project.empty())
       units.push_back({&service, 0, own_copies});
   }
   Joiner joiner(units.size());

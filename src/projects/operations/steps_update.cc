@@ -62,8 +62,8 @@ const CopySet* copies_of(const Turn& turn) {
              : stack_data(turn.project, turn.operation.update.member, turn.view).set;
 }
 
-/// Done once the standby has one with all of the project's data.
-Next take_point(Turn& turn, int64_t& time) {
+/// Done once the standby has one with all items, and at the stop with every write.
+Next take_point(const TakeBackup& step, Turn& turn, int64_t& time) {
   Memory& memory = turn.memory;
   const std::string& member = turn.operation.update.member;
   const CopySet* set = copies_of(turn);
@@ -71,7 +71,7 @@ Next take_point(Turn& turn, int64_t& time) {
   const bool of_host = turn.operation.of_host;
   if (!turn.answer)
     return RequestPoint{of_host ? turn.project.unit->definition(member) : set->items.front(),
-                        memory.entered};
+                        step.at_stop ? memory.entered : Instant::min()};
   const std::string lack = "the standby cannot keep a restore point of it: ";
   const auto taken = *turn.answer ? from_json_text<PointAnswer>(**turn.answer, "its answer")
                                   : fail(turn.answer->error());
@@ -220,7 +220,7 @@ Next advance(const TakeBackup& step, Turn& turn) {
   }
   std::string id;
   if (order.backup == Backup::kPoint) {
-    Next next = take_point(turn, time);
+    Next next = take_point(step, turn, time);
     if (const auto* failure = std::get_if<Fail>(&next))
       return do_without(failure->error, step, turn);
     if (!std::holds_alternative<Done>(next)) return next;

@@ -26,7 +26,7 @@ std::string name_of_host(const Cluster& cluster, const NodeId& host) {
   return "a removed host";
 }
 
-/// The slots' anonymous volumes, and what the services write and no point has.
+/// The slots' anonymous volumes, what the services only read, and what they write and no point has.
 void add_mounts(const ParsedDefinitions& definitions, std::vector<PartContents>& parts) {
   std::vector<StorageItem> items;
   for (PartContents& part : parts)
@@ -39,17 +39,24 @@ void add_mounts(const ParsedDefinitions& definitions, std::vector<PartContents>&
               part.anonymous.push_back({volume.name, name, slot, target});
     }
   std::set<StorageItem> written;
+  std::set<StorageItem> read;
   for (const auto& [name, service] : definitions.services) {
     for (const MountSpec& mount : service.spec.mounts)
-      if (!mount.read_only && !mount.source.empty())
-        written.insert(
-            {mount.type == "bind" ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume,
-             mount.source});
+      if (!mount.source.empty())
+        (mount.read_only ? read : written)
+            .insert({mount.type == "bind" ? StorageItem::Kind::kPath : StorageItem::Kind::kVolume,
+                     mount.source});
     const HostUnit& unit = unit_or_empty(service.spec);
     for (const auto& [member, project] : unit.projects)
       for (const StorageItem& item : project.items)
         if (covers(items, unit.definition(member)) && project.waits_for(item)) written.insert(item);
   }
+  for (PartContents& part : parts)
+    for (const DataTree& tree : part.trees)
+      if (read.contains(tree.item) && std::ranges::none_of(written, [&](const StorageItem& item) {
+            return lies_in(item, tree.item) || lies_in(tree.item, item);
+          }))
+        part.read_only.push_back(tree.item);
   for (const StorageItem& item : written)
     if (!covers(items, item))
       parts.front().left_out.push_back(item.text() +

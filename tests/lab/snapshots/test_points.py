@@ -157,10 +157,10 @@ def a_point_holds_what_was_replaced_also_once_the_project_is_removed(lab):
     home = Shop(lab)
     home.inside("shop", "head -c 240000000 /dev/urandom >/rows/table")  # more than the points' share
     good, then = home.state(), moment(home, "shop")
-    home.compose("shop", "stop && mv data before && mkdir data && echo new >data/index.html")
-    home.run(home.primary, "dd if=/dev/urandom bs=1M count=228 conv=notrunc of=$(docker volume inspect -f {{.Mountpoint}} shop_rows)/table")
-    home.wait_protected(home.primary)
+    home.compose("shop", "stop && cd .. && mv shop before && cp -a before shop && cd shop && echo new >data/index.html")
     home.compose("shop", "start")
+    moment(home, "shop")
+    home.inside("shop", "dd if=/dev/urandom bs=1M count=228 conv=notrunc of=/rows/table")
     home.wait_protected(home.primary)
     assert "@earlier" not in home.run(home.primary, "kith volume ls")
     home.compose("shop", "down -v && cd .. && rm -r shop")

@@ -274,15 +274,16 @@ def the_old_version_returns_after_a_power_cut_at_each_step(lab):
 class Stack(Shop):
     """The same project as services."""
 
-    def __init__(self, lab, protected=True, **app):
+    def __init__(self, lab, begin="protect", **app):
         Homelab.__init__(self, lab)
         self.registry = Registry(lab, public=True)
         self.publish(1)
         self.publish(0, image=BASE)
         app = service(PROGRAM, image=APP, depends_on=["db"], volumes=["data:/data", "rows:/rows"], **{"ports": ["8001:8001"], **app})
         self.write("shop/compose.yaml", json.dumps({"services": {"db": service(image=BASE), "app": app}, "volumes": {"rows": {}, "data": {}}}))
-        self.run(self.primary, f"cd shop; kith protect --yes --address {self.floating}" if protected else "cd shop; kith deploy")
-        self.address = self.floating if protected else self.primary.address
+        if begin:
+            self.run(self.primary, f"cd shop; kith {begin}" + f" --yes --address {self.floating}" * (begin == "protect"))
+        self.address = self.floating if begin == "protect" else self.primary.address
 
     def inside(self, command):
         said = wait_for(lambda: self.run(self.primary, f"kith exec -T shop_app sh -c '{command}; echo .'"), 90, "it runs", every=1)
@@ -331,7 +332,7 @@ def a_stack_with_a_standby_goes_back_to_its_point(lab):
 
 @case(hosts=2, agents=False, patient=True, images=("restic",), needs=(outside.programs,), seconds=900)
 def a_stack_without_a_standby_asks_or_uses_a_snapshot(lab):
-    home = Stack(lab, protected=False, ports=[], deploy={"labels": {"traefik.http.routers.shop.rule": "Host(`shop.test`)"}})
+    home = Stack(lab, "deploy", ports=[], deploy={"labels": {"traefik.http.routers.shop.rule": "Host(`shop.test`)"}})
     home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --no-resolve-image --name proxy --network shop_default -p 80:80 "
                            "lab:1 nc -ll -p 80 -e nc shop_app 8001")
     home.wait_page(80, "version 1", address=home.address)
@@ -419,8 +420,8 @@ def a_schedule_updates_a_stack_and_rolls_a_service_once(lab):
 
 @case(hosts=2, agents=False, patient=True, seconds=900)
 def a_stack_of_docker_s_client_is_judged_by_its_tasks_and_keeps_what_it_reads(lab):
-    home = Stack(lab, protected=False)
-    home.run(home.primary, "cd shop; kith down; mkdir films; echo old >films/a")
+    home = Stack(lab, None)
+    home.run(home.primary, "cd shop; mkdir films; echo old >films/a")
     spec = json.loads(home.file(home.primary, "shop/compose.yaml").read_text())
     app = spec["services"].pop("app")
     labels = {"io.kith.volume-copies": "2", "io.kith.volume-binds": f"{home.folder}/shop/films"}
@@ -436,7 +437,8 @@ def a_stack_of_docker_s_client_is_judged_by_its_tasks_and_keeps_what_it_reads(la
     home.run(home.primary, "docker run -d --name viewer -v shop_rows:/rows:ro lab:1 sleep 999")
     assert "viewer" in home.refused(home.primary, "kith update shop </dev/null") and home.page() == "version 1"
     home.run(home.primary, "docker rm -f viewer")
-    said = home.refused(home.primary, "(until kith operation | grep -q watching; do sleep 0.2; done; echo new >shop/films/b) & kith update shop")
+    said = home.refused(home.primary, "timeout 60 sh -c 'until kith operation | grep -q watching; do sleep 0.2; done; echo new >shop/films/b' &"
+                                      "kith update shop")
     assert "has exited with status 0" in said and "was undone" in said and home.inside("cat /films/*").split() == ["old", "new"], said
 
     home.publish(3, "FAULT=rough")
