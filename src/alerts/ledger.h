@@ -39,7 +39,8 @@ struct Incident {
     kHeld,  ///< an event waits for the message about its cause
     kOpen,
     kEnded,
-    kWithdrawn,  ///< its witness was cut off; only receivers that know of it hear of its end
+    kWithdrawn,  ///< it was muted, or its witness cut off; only receivers that know of it hear of
+                 ///< its end
     kDone,       ///< nothing is left to send; it is remembered so that no host repeats it
   };
   enum class Kind : uint8_t { kFault, kLocalFault, kEvent };

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "alerts/ledger.h"
+#include "alerts/mute.h"
 
 namespace kith::alerts {
 
@@ -42,6 +43,7 @@ struct Site {
   NodeId self;
   std::vector<Host> hosts;  ///< with this one
   std::vector<Receiver> receivers;
+  Muted muted = {};
 
   /// Null: it was removed.
   [[nodiscard]] const Host* find(const NodeId& id) const;

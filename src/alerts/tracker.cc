@@ -232,6 +232,7 @@ void Tracker::note(const Site& site, const Event& event, Incidents& incidents, N
   one.host = event.host;
   one.title = plain_line(event.title, kMaxTitle);
   one.details = plain_line(event.details, kMaxDetails);
+  if (site.muted.services.contains(event.service)) finish(one);
   if (const auto known = incidents.find({event.key}); known != incidents.end()) {
     // As in a merge of two hosts' records. A failover's details with a figure sort last.
     if (known->second.state == State::kHeld)
@@ -265,21 +266,25 @@ void Tracker::renumber(const Incidents& own, Incidents& incidents) {
 }
 
 void Tracker::withdraw(const Site& site, Incidents& incidents) {
-  for (const auto& [their_id, theirs] : incidents) {
-    if (theirs.state != State::kOpen || theirs.code != kHostDown || theirs.witness == site.self ||
-        theirs.host != site.find(site.self)->name || !site.reaches(theirs.witness))
+  const std::string& self = site.find(site.self)->name;
+  for (auto& [id, one] : incidents) {
+    Incident& own = one;
+    if (own.state != State::kOpen || own.witness != site.self || site.is_majority(own.reach) ||
+        own.reach >= site.reach() || own.known())
       continue;
-    for (auto& [id, own] : incidents) {
-      if (own.state != State::kOpen || own.witness != site.self || site.is_majority(own.reach) ||
-          own.reach >= site.reach() || own.known())
-        continue;
+    const auto reports_absence = [&](const Incidents::value_type& other) {
+      const Incident& theirs = other.second;
       // If no side has delivered anything, the account of one must remain.
-      if (!theirs.known() &&
-          std::tie(theirs.reach, theirs.witness) < std::tie(own.reach, own.witness))
-        continue;
-      own.state = State::kWithdrawn;
-      watches_.erase(id.key);
-    }
+      return theirs.state == State::kOpen && theirs.code == kHostDown &&
+             theirs.witness != site.self && theirs.host == self && site.reaches(theirs.witness) &&
+             (theirs.known() ||
+              std::tie(theirs.reach, theirs.witness) >= std::tie(own.reach, own.witness));
+    };
+    // The others do not report a host that is muted.
+    if (!site.muted.hosts.contains(self) && std::ranges::none_of(incidents, reports_absence))
+      continue;
+    own.state = State::kWithdrawn;
+    watches_.erase(id.key);
   }
 }
 
@@ -318,6 +323,8 @@ bool Tracker::is_true(const Site& site, const IncidentId& id, const Incidents& i
   const Watch* seen = current(id.key, now);
   if (one.kind == Kind::kEvent) return true;
   if (one.state == State::kOpen) {
+    if (site.muted.hosts.contains(one.host) || (seen != nullptr && site.muted.covers(seen->fault)))
+      return false;
     if (one.kind == Kind::kLocalFault && one.witness != site.self) return true;
     if (is_back(site, one, seen == nullptr ? nullptr : &seen->fault)) return false;
     if (seen != nullptr) return !seen->passing || seen->fault.code == one.code;
@@ -380,11 +387,13 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
     timers.worse.reset();
   else if (!timers.worse)
     timers.worse = now.mono;
+  const bool was_muted = timers.muted;
+  if (seen != nullptr) timers.muted = site.muted.covers(seen->fault);
   if (!tends(site, incident)) return;
 
   if (const Duration absent = now.mono - timers.seen;
       absent >= settle_time(site, incident) && !in_doubt_) {
-    incident.state = State::kEnded;
+    incident.state = timers.muted && !incident.known() ? State::kWithdrawn : State::kEnded;
     incident.changed = {now.wall.ms - absent / std::chrono::milliseconds(1)};
     return;
   }
@@ -392,7 +401,10 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
   const bool stuck = seen != nullptr && !incident.known() && seen->fault.code != incident.code &&
                      seen->present >= kPassingDelay;
   const bool worse = stuck || (timers.worse && now.mono - *timers.worse >= site.delay());
-  if (seen == nullptr || (!worse && now.mono - timers.revised < kReminder)) return;
+  // A fault that was sent before its mute is recalled after it.
+  const bool remind = now.mono - timers.revised >= kReminder ||
+                      (was_muted && incident.known() && seen != nullptr && !seen->passing);
+  if (seen == nullptr || timers.muted || (!worse && !remind)) return;
   if (has_restarted(id, *seen) || (seen->fault.code != incident.code && !seen->fault.host.empty()))
     incident.since = seen->began;
   describe(incident, seen->fault);
@@ -403,15 +415,17 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
 
 void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
   // Services often crash a few times while their database fails over.
-  const bool failing_over = std::ranges::any_of(incidents, [](const auto& one) {
-    return one.second.state == State::kHeld && one.second.code == kFailover;
+  const bool failing_over = std::ranges::any_of(incidents, [&](const auto& one) {
+    return one.second.state == State::kHeld && one.second.code == kFailover &&
+           !site.muted.hosts.contains(one.second.host);
   });
   for (const auto& [key, one] : watches_) {
     const Fault& fault = one.fault;
     const bool due = one.passing ? one.present >= kPassingDelay
                                  : one.serious >= site.delay() ||
                                        (fault.urgency == Urgency::kAtOnce && !failing_over);
-    if (!due || one.seen != now.mono || is_open(incidents, key)) continue;
+    if (!due || one.seen != now.mono || is_open(incidents, key) || site.muted.covers(fault))
+      continue;
     Incident incident = witnessed(site, fault.local ? Kind::kLocalFault : Kind::kFault, now);
     describe(incident, fault);
     incident.began = incident.since = one.began;
@@ -436,7 +450,7 @@ void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
 void Tracker::release_events(const Site& site, Incidents& incidents, Now now) {
   std::set<std::string> ready = {""};  // hosts
   for (const auto& [id, one] : incidents) {
-    if (one.state != State::kHeld) continue;
+    if (one.state != State::kHeld || site.muted.hosts.contains(one.host)) continue;
     const Duration held =
         now.mono - timers_.try_emplace(id, Timers{1, now.mono, now.mono}).first->second.seen;
     const std::string key = "host/" + one.host;

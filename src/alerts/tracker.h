@@ -17,7 +17,8 @@ struct Event {
   std::string code;
   std::string title;
   std::string details = {};
-  std::string host = {};  ///< it waits for the alert about this host, if one is coming
+  std::string host = {};     ///< it waits for the alert about this host, if one is coming
+  std::string service = {};  ///< it is dropped if this one is muted
 };
 
 /// Decides which faults and events become incidents, and when those end. It changes the merged
@@ -84,6 +85,7 @@ class Tracker {
     Instant revised;
     Instant seen;
     std::optional<Instant> worse = {};
+    bool muted = false;  ///< its fault was, when it was last seen
   };
 
   void trace(const Site& site, const IncidentId& id, const Incident& incident, Instant now);

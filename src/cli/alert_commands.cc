@@ -13,7 +13,9 @@
 #include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
+#include "base/time_text.h"
 #include "cli/report.h"
+#include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -137,6 +139,17 @@ bool test_from_all_hosts(const AgentClient& agent, const Json& receiver) {
   return good;
 }
 
+Result<Json> ask_mutes(const AgentClient& agent, const char* method, const MuteOptions& options) {
+  const std::string name = options.name + options.host + options.project;
+  if (name.empty() || name.find('/') != std::string::npos)
+    return fail("name a host or a project, as `kith status` lists them");
+  const char* kind = !options.host.empty() ? "host" : !options.project.empty() ? "project" : "";
+  const auto answer = agent.ask(method, "/kith/v1/mutes/" + percent_encode(name) + "?kind=" + kind +
+                                            "&for=" + percent_encode(options.length));
+  if (!answer) return fail(answer.error());
+  return parse_json(*answer);
+}
+
 }  // namespace
 
 int add_receiver(const AgentClient& agent, const ReceiverOptions& options) {
@@ -213,6 +226,27 @@ int test_receivers(const AgentClient& agent, std::vector<std::string> names,
       status = 1;
   }
   return status;
+}
+
+int mute_alerts(const AgentClient& agent, const MuteOptions& options) {
+  if (options.length.empty()) return fail_with("a mute needs an end. Add a time, as in --for 2h");
+  const auto mute = ask_mutes(agent, "PUT", options);
+  if (!mute) return fail_with(mute.error());
+  print_out("Muted %s. A fault that outlasts this is sent then.\n", mute_text(*mute).c_str());
+  return 0;
+}
+
+int unmute_alerts(const AgentClient& agent, const MuteOptions& options) {
+  const auto mute = ask_mutes(agent, "DELETE", options);
+  if (!mute) return fail_with(mute.error());
+  print_out("Unmuted %s %s.\n", text(*mute, "kind").c_str(), text(*mute, "name").c_str());
+  return 0;
+}
+
+std::string mute_text(const Json& mute) {
+  return text(mute, "kind") + " " + text(mute, "name") + " until " +
+         local_time_text(parse_time(text(mute, "until"), {}).value_or(WallTime{})) + " (" +
+         from_now(field(mute, {"until"})) + ")";
 }
 
 }  // namespace kith

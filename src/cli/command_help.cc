@@ -21,8 +21,10 @@ const std::map<std::string, std::string>& examples() {
        "echo https://ntfy.sh/TOPIC | kith alerts add phone\n"
        "kith alerts add chat --format slack webhook.txt\nkith alerts add watch --heartbeat -"},
       {"kith alerts ls", "kith alerts ls"},
+      {"kith alerts mute", "kith alerts mute nas --for 2h\nkith alerts mute -p wiki --for 3d"},
       {"kith alerts rm", "kith alerts rm phone"},
       {"kith alerts test", "kith alerts test\nkith alerts test --node nas phone"},
+      {"kith alerts unmute", "kith alerts unmute nas"},
       {"kith backup", "kith backup definitions.kith"},
       {"kith completions", "kith completions bash > /etc/bash_completion.d/kith"},
       {"kith conflicts", "kith conflicts --no-trunc"},

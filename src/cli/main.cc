@@ -54,6 +54,7 @@ struct Options {
   UpdateChoice update;
   UiOptions ui;
   ReceiverOptions receiver;
+  MuteOptions mute;
   bool check = false;
   bool updates = false;
   bool follow = false;
@@ -427,6 +428,16 @@ class CommandLine {
                          [&o] { return test_receivers(o.agent(), o.names, o.node); });
     test->add_option("NAME", o.names, "The receivers (default: all)");
     test->add_option("--node", o.node, "Only from this host");
+    CLI::App* mute = add(alerts, "mute", "Send no alerts about a host or a project for a time",
+                         [&o] { return mute_alerts(o.agent(), o.mute); });
+    mute->add_option("--for", o.mute.length, "How long, such as 45m, 2h or 3d; at most 30d");
+    CLI::App* unmute = add(alerts, "unmute", "End a mute early",
+                           [&o] { return unmute_alerts(o.agent(), o.mute); });
+    for (CLI::App* command : {mute, unmute}) {
+      CLI::Option* name = command->add_option("NAME", o.mute.name, "A host or a project");
+      CLI::Option* host = command->add_option("--node", o.mute.host, "The host")->excludes(name);
+      command->add_option("-p,--project-name", o.mute.project, "The project")->excludes(name, host);
+    }
   }
 
   void key_commands() {

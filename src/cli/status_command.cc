@@ -9,6 +9,7 @@
 #include "base/listed.h"
 #include "base/size_text.h"
 #include "base/time_text.h"
+#include "cli/alert_commands.h"
 #include "cli/cause_view.h"
 #include "cli/host_view.h"
 #include "cli/import/import_command.h"
@@ -236,6 +237,7 @@ void print_unattended(const Json& unattended, std::span<const ProtectedHost> hos
   const size_t receivers = unattended.value("alert_receivers", size_t{0});
   print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add --help` to see how"
                                        : counted(receivers, "receiver"));
+  for (const Json& mute : field(unattended, {"mutes"})) print_field("Muted", mute_text(mute));
 }
 
 /// `2 ready, 1 dead (pi)`

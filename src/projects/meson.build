@@ -1,4 +1,4 @@
-projects_sources = files('device_check.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
+projects_sources = files('device_check.cc', 'overview.cc', 'places.cc', 'project.cc', 'protection.cc', 'protection_checks.cc',
   'protection_plan.cc', 'readiness.cc', 'service_view.cc', 'standby_check.cc', 'sync_report.cc', 'takeover_checks.cc',
   'hosts/protected_host.cc', 'hosts/unit_answer.cc', 'hosts/unit_fates.cc', 'hosts/unit_follower.cc', 'hosts/unit_history.cc',
   'hosts/unit_on_copy.cc', 'hosts/unit_plan.cc', 'hosts/unit_request.cc', 'hosts/unit_status.cc', 'hosts/unit_warnings.cc',

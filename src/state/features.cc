@@ -85,6 +85,8 @@ const Features& common_features() {
 // Add a row for every field, label, option or document kind that the previous release would ignore
 // or misread. Once that release has it too, its name moves to the list above.
 constexpr std::array kFeatures = {
+    // No record lists it, or a host that is down could not be muted while its version is unknown.
+    Feature{"alert-mutes", "action/alerts/mute/", [](const Value&) { return false; }},
     Feature{kParentRestsFeature, "service/", has_rests},
     Feature{"template-logic", "service/", service_has_template_logic},
     Feature{"template-logic", "secret/", data_has_template_logic},

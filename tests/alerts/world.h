@@ -94,6 +94,7 @@ class World {
   std::set<std::string> broken;  ///< receivers
   std::vector<Fault> faults;     ///< that every host sees
   std::vector<Event> events;
+  Muted muted;
   std::map<std::string, std::vector<Message>> got;
   Proxy proxy = Proxy::kAll;
   int writes = 0;
@@ -106,7 +107,7 @@ class World {
   }
 
   [[nodiscard]] Facts facts_of(const Machine& self) const {
-    Facts out{{"home", self.host.id, {}, receivers}, self.disk, faults, events, self.curl};
+    Facts out{{"home", self.host.id, {}, receivers, muted}, self.disk, faults, events, self.curl};
     out.events.insert(out.events.end(), self.events.begin(), self.events.end());
     for (const Fault& own : self.faults) out.faults.emplace_back(own).local = true;
     for (const Machine& other : hosts) {

@@ -60,6 +60,7 @@ void AlertDriver::tick() {
     // The answers serve the next tick. One of them alone must not carry a fault through the delay.
     refresh_evidence(
         cluster_, [] {}, std::min<Duration>(facts.site.delay() / 2, std::chrono::minutes(1)));
+    facts.site.muted = muted_names(cluster_, now.wall);
     facts.faults =
         faults_to_send(cluster_, faults_(now.wall, writers_.symptoms(cluster_, now.mono)));
     add_sync_faults(cluster_.status().sync, now.wall, facts.faults);

@@ -13,6 +13,7 @@
 #include "failover/unit_moves.h"
 #include "probes/cluster_view.h"
 #include "projects/hosts/unit_fates.h"
+#include "projects/overview.h"
 #include "projects/project.h"
 #include "projects/promotions.h"
 #include "projects/starts.h"
@@ -46,7 +47,10 @@ void shorten_title(Fault& fault) {
     const std::string& service = fault.services.front();
     const Subject subject = Subject::of(service);
     fault.title = subject.text() + " keeps failing";
-    fault.symptoms.push_back({fault.code, service, subject.logs_command() + " shows its output."});
+    fault.symptoms.push_back({.code = fault.code,
+                              .subject = service,
+                              .text = subject.logs_command() + " shows its output.",
+                              .service = service});
     return;
   }
   size_t end = fault.title.find(". ");
@@ -161,6 +165,29 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
   return faults;
 }
 
+alerts::Muted muted_names(Cluster& cluster, WallTime now) {
+  const auto mutes = alerts::mutes_in_force(cluster.actions(alerts::kMuteAction), now);
+  alerts::Muted out;
+  if (mutes.empty()) return out;
+  const ClusterView view = cluster_view(cluster);
+  NamedProjects projects = named_projects(view.services);
+  for (const alerts::Mute& mute : mutes) {
+    if (mute.kind == alerts::kOfHost) out.hosts.insert(mute.name);
+    if (mute.kind != alerts::kOfProject) continue;
+    out.projects.insert(mute.name);
+    out.services.merge(projects[mute.name]);
+  }
+  // Once protected projects have failed over, their faults are no longer part of the work on a
+  // host.
+  for (const CopySet& set : view.copy_sets()) {
+    if (!set.policy.unit || !out.hosts.contains(view.name_of(set.primary))) continue;
+    out.projects.insert(set.policy.unit->name);
+    out.services.insert(set.policy.unit->service());
+    for (const auto& [name, project] : set.policy.unit->projects) out.projects.insert(name);
+  }
+  return out;
+}
+
 std::vector<alerts::Event> events_to_send(Cluster& cluster, WallTime since) {
   std::vector<alerts::Event> out;
   for (const ServiceEntry& service : cluster.services())
@@ -170,7 +197,9 @@ std::vector<alerts::Event> events_to_send(Cluster& cluster, WallTime since) {
           {"rollback/" + doc.name + "." + std::to_string(doc.rollout.stamp.value),
            alerts::kRolledBack,
            "The update of " + Subject::of(doc.name).text() + " failed and was rolled back.",
-           Subject::of(doc.name).tasks_command() + " shows why."});
+           Subject::of(doc.name).tasks_command() + " shows why.",
+           {},
+           doc.name});
   if (cluster.storage() == nullptr) return out;
   const ClusterCopies& copies = cluster.storage()->copies();
   for (const CopySet& set : copies.plan().copy_sets) {

@@ -19,5 +19,7 @@ namespace kith {
 
 /// A failover to this host, which the documents may show for less than a tick.
 [[nodiscard]] std::optional<alerts::Event> failover_in(const ClusterEvent& event, Cluster& cluster);
+/// By the mutes that are in force.
+[[nodiscard]] alerts::Muted muted_names(Cluster& cluster, WallTime now);
 
 }  // namespace kith

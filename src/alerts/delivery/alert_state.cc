@@ -185,4 +185,11 @@ Json receivers_json(const Cluster& cluster) {
   return out;
 }
 
+Json mute_json(const alerts::Mute& mute) {
+  return {{"kind", mute.kind},
+          {"name", mute.name},
+          {"from", rfc3339(mute.from)},
+          {"until", rfc3339(mute.until)}};
+}
+
 }  // namespace kith

@@ -31,5 +31,6 @@ constexpr std::string_view kReceiverPrefix = "kith-alert-";
 [[nodiscard]] std::vector<Symptom> alert_symptoms(const Cluster& cluster);
 /// GET /kith/v1/alerts
 [[nodiscard]] Json receivers_json(const Cluster& cluster);
+[[nodiscard]] Json mute_json(const alerts::Mute& mute);
 
 }  // namespace kith

@@ -40,7 +40,10 @@ void add_sync_faults(std::span<const SyncEntry> entries, WallTime now, std::vect
                                  ? "It keeps falling back. Check the standby's disk and network"
                                  : entry.text;
     if (std::ranges::count(fault.symptoms, text, &Symptom::text) == 0)
-      fault.symptoms.push_back({kStaysAsynchronous, entry.project, text});
+      fault.symptoms.push_back({.code = kStaysAsynchronous,
+                                .subject = entry.project,
+                                .text = text,
+                                .project = entry.project});
   }
   for (auto& [key, fault] : added) {
     fault.title = listed(fault.projects) + (fault.projects.size() == 1 ? " has" : " have") +

@@ -9,6 +9,9 @@
 #include "api/exchange.h"
 #include "api/health/faults.h"
 #include "base/json.h"
+#include "base/listed.h"
+#include "failover/policy.h"
+#include "projects/overview.h"
 #include "state/action_record.h"
 
 namespace kith {
@@ -54,6 +57,54 @@ void remove_receiver_versions(Cluster& cluster, const ExchangePtr& exchange,
                                    remove_receiver_versions(cluster, exchange, name, up_to);
                                  });
   answer_alerts(exchange, {});
+}
+
+/// The one of `subjects` with that name, and with the query's kind if it has one.
+Result<alerts::Mute> choose_subject(std::vector<alerts::Mute> subjects, const ExchangePtr& exchange,
+                                    const std::string& name, const Error& none) {
+  const std::string kind = query_of(exchange, "kind");
+  if (!kind.empty() && kind != alerts::kOfHost && kind != alerts::kOfProject)
+    return fail(ErrorCode::kInvalid, "kind: '" + kind + "' is neither host nor project");
+  std::erase_if(subjects, [&](const alerts::Mute& one) { return one.name != name; });
+  if (subjects.empty()) return fail(none);
+  const std::string other = subjects.front().kind;
+  std::erase_if(subjects, [&](const auto& one) { return !kind.empty() && one.kind != kind; });
+  if (subjects.empty())
+    return fail(ErrorCode::kNotFound, name + " is a " + other + " here, and no " + kind);
+  if (subjects.front().kind != subjects.back().kind)
+    return fail(ErrorCode::kInvalid, name + " is a host and a project. Write `--node " + name +
+                                         "` or `-p " + name + "`");
+  return subjects.front();
+}
+
+/// An agent of 0.6.0 would go on sending.
+Status all_senders_mute(std::span<const NodeEntry> nodes) {
+  std::vector<std::string> older;
+  for (const NodeEntry& node : nodes)
+    if (!node.self && is_reachable(node.view) && !node.view.witness && node.info &&
+        std::ranges::count(node.info->capabilities.features, "alert-mutes") == 0)
+      older.push_back(node.view.name);
+  if (older.empty()) return {};
+  return fail(ErrorCode::kConflict,
+              "an older kith would still send these alerts. Upgrade kith on " + listed(older));
+}
+
+void store_mute(Cluster& cluster, const ExchangePtr& exchange, alerts::Mute mute, Duration length) {
+  const WallTime now = read_now().wall;
+  mute.from = now;
+  mute.until = {now.ms + length / std::chrono::milliseconds(1)};
+  const auto records = cluster.actions(alerts::kMuteAction);
+  const auto record = alerts::mute_record(mute, cluster.self(), records, now);
+  if (!record) return refuse_with(exchange, record.error());
+  cluster.write_action(record->name, record->body, [exchange, mute](const Status& stored) {
+    if (!stored) return refuse_with(exchange, stored.error());
+    exchange->send_json(200, dump(mute_json(mute)));
+  });
+  // Another host may be writing its own anew.
+  const alerts::Site site = alert_site(cluster);
+  for (const ActionRecord& old : alerts::spent_mutes(records, now))
+    if (old.host == site.self ? old.name != record->name : site.find(old.host) == nullptr)
+      cluster.remove_action(old.name, old.host, [](const Status&) {});
 }
 
 }  // namespace
@@ -112,6 +163,31 @@ void AlertsApi::test(const ExchangePtr& exchange, const std::string& name) {
   for (const alerts::Receiver& to : alert_site(cluster_).receivers)
     if (to.name == name) return delivery_->send_test(to, std::bind_front(answer_alerts, exchange));
   answer_alerts(exchange, no_such_receiver(name));
+}
+
+void AlertsApi::mute(const ExchangePtr& exchange, const std::string& name) {
+  const auto length = alerts::parse_mute_time(query_of(exchange, "for"));
+  if (!length) return refuse_with(exchange, length.error());
+  const std::vector<NodeEntry> nodes = cluster_.nodes();
+  const NamedProjects projects = named_projects(cluster_.services());
+  std::vector<alerts::Mute> subjects;
+  subjects.reserve(nodes.size() + projects.size());
+  for (const NodeEntry& node : nodes) subjects.push_back({alerts::kOfHost, node.view.name});
+  for (const auto& [project, services] : projects)
+    subjects.push_back({alerts::kOfProject, project});
+  const auto subject =
+      choose_subject(std::move(subjects), exchange, name, no_such_subject(name, projects, nodes));
+  if (!subject) return refuse_with(exchange, subject.error());
+  if (const Status holds = all_senders_mute(nodes); !holds) return answer_alerts(exchange, holds);
+  store_mute(cluster_, exchange, *subject, *length);
+}
+
+void AlertsApi::unmute(const ExchangePtr& exchange, const std::string& name) {
+  const auto subject = choose_subject(
+      alerts::mutes_in_force(cluster_.actions(alerts::kMuteAction), read_now().wall), exchange,
+      name, {ErrorCode::kNotFound, "'" + name + "' is not muted. `kith status` lists the mutes"});
+  if (!subject) return refuse_with(exchange, subject.error());
+  store_mute(cluster_, exchange, *subject, {});
 }
 
 }  // namespace kith

@@ -13,7 +13,7 @@ namespace alerts {
 struct Receiver;
 }
 
-/// The routes under /kith/v1/alerts.
+/// The routes under /kith/v1/alerts and /kith/v1/mutes.
 class AlertsApi {
  public:
   AlertsApi(Loop& loop, Cluster& cluster);
@@ -25,6 +25,10 @@ class AlertsApi {
   void put(const ExchangePtr& exchange, const std::string& name);
   void remove(const ExchangePtr& exchange, const std::string& name);
   void test(const ExchangePtr& exchange, const std::string& name);
+  /// `?for=2h[&kind=host|project]`. It replaces an earlier mute of that name.
+  void mute(const ExchangePtr& exchange, const std::string& name);
+  /// `[?kind=]`
+  void unmute(const ExchangePtr& exchange, const std::string& name);
 
  private:
   void store(const ExchangePtr& exchange, const alerts::Receiver& receiver);

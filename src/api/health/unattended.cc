@@ -49,7 +49,8 @@ std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
 
 Unattended unattended_state(const Cluster& cluster, WallTime now) {
   return {message_receivers(cluster), snapshot_status(cluster, now),
-          schedule_statuses(cluster, now), unattended_symptoms(cluster, now)};
+          schedule_statuses(cluster, now), unattended_symptoms(cluster, now),
+          alerts::mutes_in_force(cluster.actions(alerts::kMuteAction), now)};
 }
 
 Json to_json(const Unattended& state) {
@@ -57,7 +58,9 @@ Json to_json(const Unattended& state) {
               {"snapshot_state", state.snapshots.state},
               {"snapshots", Json::array()},
               {"schedules", Json::array()},
-              {"problems", Json::array()}};
+              {"problems", Json::array()},
+              {"mutes", Json::array()}};
+  for (const alerts::Mute& mute : state.mutes) out["mutes"].push_back(mute_json(mute));
   for (const auto& [name, project] : state.snapshots.projects)
     out["snapshots"].emplace_back(last_snapshot_json(project))["project"] = name;
   for (const ScheduleStatus& schedule : state.schedules)

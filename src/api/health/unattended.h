@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "alerts/mute.h"
 #include "api/schedules/schedule_status.h"
 #include "snapshots/restic/snapshot_state.h"
 
@@ -18,6 +19,7 @@ struct Unattended {
   SnapshotStatus snapshots;
   std::vector<ScheduleStatus> schedules;
   std::vector<Symptom> symptoms;
+  std::vector<alerts::Mute> mutes = {};
 };
 [[nodiscard]] Unattended unattended_state(const Cluster& cluster, WallTime now);
 

@@ -146,6 +146,8 @@ class NativeApi {
   void list_receivers(const Call& call) { alerts_.list(call.exchange); }
   void put_receiver(const Call& call) { alerts_.put(call.exchange, call.argument); }
   void remove_receiver(const Call& call) { alerts_.remove(call.exchange, call.argument); }
+  void mute(const Call& call) { alerts_.mute(call.exchange, call.argument); }
+  void unmute(const Call& call) { alerts_.unmute(call.exchange, call.argument); }
   void test_receiver(const Call& call) {
     if (!forwarded(call)) alerts_.test(call.exchange, call.argument);
   }

@@ -109,6 +109,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"PUT", "/kith/v1/alerts/{name}", kAdmin}, &NativeApi::put_receiver},
       {{"DELETE", "/kith/v1/alerts/{name}", kAdmin}, &NativeApi::remove_receiver},
       {{"POST", "/kith/v1/alerts/{name}/test", kAdmin}, &NativeApi::test_receiver},
+      {{"PUT", "/kith/v1/mutes/{name}", kAdmin}, &NativeApi::mute},
+      {{"DELETE", "/kith/v1/mutes/{name}", kAdmin}, &NativeApi::unmute},
       {{"GET", "/kith/v1/points", kAdmin}, &NativeApi::list_points},
       {{"POST", "/kith/v1/points/describe", kAdmin}, &NativeApi::describe_point},
       {{"POST", "/kith/v1/points/take", kAdmin}, &NativeApi::take_point},
