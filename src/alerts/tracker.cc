@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/hash.h"
+#include "base/listed.h"
 
 namespace kith::alerts {
 namespace {
@@ -19,6 +20,9 @@ constexpr size_t kMaxHarms = 64;
 constexpr Duration kWitnessLag = std::chrono::minutes(5);
 /// How long a plan still holds once its work is over, as for the boot after a shutdown.
 constexpr Duration kAftermath = std::chrono::minutes(2);
+/// In a crash loop, a service that is down runs for a moment after each restart.
+constexpr Duration kBetweenCrashes = std::chrono::seconds(10);
+constexpr const char* kDownHarm = "down";
 
 /// Only for what a wrong clock cannot harm.
 Duration wall_age(WallTime then, Now now) {
@@ -48,6 +52,8 @@ std::set<uint32_t> with_harms_of(const Fault& fault, std::set<uint32_t> harms) {
   harms.insert(harm(fault.code));
   for (const std::string& service : fault.services)
     if (harms.size() < kMaxHarms) harms.insert(harm({}, service));
+  for (const std::string& name : fault.down)
+    if (harms.size() < kMaxHarms) harms.insert(harm(kDownHarm, name));
   for (const Symptom& symptom : fault.symptoms) {
     if (symptom.urgency == Urgency::kPassing) continue;
     harms.insert(harm(symptom.code));
@@ -56,11 +62,28 @@ std::set<uint32_t> with_harms_of(const Fault& fault, std::set<uint32_t> harms) {
   return harms;
 }
 
-void describe(Incident& incident, const Fault& fault) {
+/// What the incident has reported as degraded, and is down now. `again`: even if it was down
+/// before.
+std::vector<std::string> gone_down(const Incident& incident, const Fault& fault, bool again) {
+  std::vector<std::string> out;
+  for (const std::string& name : fault.down)
+    if ((again || !incident.harms.contains(harm(kDownHarm, name))) &&
+        (incident.harms.contains(harm({}, name)) || std::ranges::count(fault.services, name) == 0))
+      out.push_back(name);
+  return out;
+}
+
+/// `fallen`: see `gone_down`.
+void describe(Incident& incident, const Fault& fault, const std::vector<std::string>& fallen = {}) {
   incident.code = fault.code;
   incident.host = fault.host;
-  incident.title = plain_line(fault.title, kMaxTitle);
+  std::string title = fault.title;
   std::multimap<bool, std::string> details;  // what is new comes first
+  if (!fallen.empty()) {
+    const std::string news = listed(fallen) + (fallen.size() == 1 ? " is down" : " are down");
+    details.emplace(false, is_host_failure(fault.code) ? news + "." : std::exchange(title, news));
+  }
+  incident.title = plain_line(title, kMaxTitle);
   for (const Symptom& symptom : fault.symptoms)
     if (symptom.text != fault.title)
       details.emplace(incident.harms.contains(harm(symptom.code, symptom.subject)), symptom.text);
@@ -124,10 +147,13 @@ bool tends(const Site& site, const Incident& incident) {
          !site.is_majority(site.hosts.size() - site.reach());
 }
 
+Duration damped(Duration first, uint32_t repeats) {
+  for (uint32_t i = 0; i < repeats && first < Tracker::kMaxSettle; ++i) first *= 4;
+  return std::min(first, Tracker::kMaxSettle);
+}
+
 Duration settle_time(const Site& site, const Incident& incident) {
-  Duration out = std::min(site.delay(), Tracker::kSettle);
-  for (uint32_t i = 0; i < incident.flaps && out < Tracker::kMaxSettle; ++i) out *= 4;
-  return std::min(out, Tracker::kMaxSettle);
+  return damped(std::min(site.delay(), Tracker::kSettle), incident.flaps);
 }
 
 /// Whether `other` can keep the fault of the incident from showing, or is worse in its place.
@@ -175,6 +201,8 @@ void Tracker::Watch::update(const Fault& latest, bool unbroken, Duration elapsed
   passing = latest.urgency == Urgency::kPassing || (planned_until && now.mono < *planned_until);
   present += elapsed;
   if (!passing) serious += elapsed;
+  if (!latest.down.empty()) down_at = now.mono;
+  if (!latest.down.empty() || now.mono - down_at > kBetweenCrashes) down = latest.down;
   fault = latest;
   seen = now.mono;
 }
@@ -370,6 +398,22 @@ const Tracker::Watch* Tracker::current(const std::string& key, Instant now) cons
   return at != watches_.end() && at->second.seen == now ? &at->second : nullptr;
 }
 
+void Tracker::watch_for_worse(const Site& site, const Incident& incident, const Watch* seen,
+                              Timers& timers, Instant now) {
+  const bool down = seen != nullptr && !seen->fault.down.empty();
+  timers.degraded_since = seen == nullptr || down ? kNever : std::min(timers.degraded_since, now);
+  if (timers.degraded_since <= now - damped(site.delay(), incident.revision - 1))
+    timers.recovered = true;
+  // A host can be down again, or back with other trouble, without any new harm.
+  if (seen == nullptr || seen->passing ||
+      (with_harms_of(seen->fault, incident.harms) == incident.harms &&
+       !(down && timers.recovered) &&
+       (seen->fault.code == kHostDown) == (incident.code == kHostDown)))
+    timers.worse.reset();
+  else if (!timers.worse)
+    timers.worse = now;
+}
+
 void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident, Now now) {
   Timers& timers = timers_[id];
   if (timers.revision != incident.revision) {
@@ -380,13 +424,7 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
   }
   const Watch* seen = current(id.key, now.mono);
   if (seen != nullptr || is_hidden(id)) timers.seen = now.mono;
-  // A host can be down again, or back with other trouble, without any new harm.
-  if (seen == nullptr || seen->passing ||
-      (with_harms_of(seen->fault, incident.harms) == incident.harms &&
-       (seen->fault.code == kHostDown) == (incident.code == kHostDown)))
-    timers.worse.reset();
-  else if (!timers.worse)
-    timers.worse = now.mono;
+  watch_for_worse(site, incident, seen, timers, now.mono);
   const bool was_muted = timers.muted;
   if (seen != nullptr) timers.muted = site.muted.covers(seen->fault);
   if (!tends(site, incident)) return;
@@ -407,7 +445,11 @@ void Tracker::follow(const Site& site, const IncidentId& id, Incident& incident,
   if (seen == nullptr || timers.muted || (!worse && !remind)) return;
   if (has_restarted(id, *seen) || (seen->fault.code != incident.code && !seen->fault.host.empty()))
     incident.since = seen->began;
-  describe(incident, seen->fault);
+  const auto fallen =
+      worse ? gone_down(incident, seen->fault, timers.recovered) : std::vector<std::string>();
+  if (!fallen.empty() && timers.worse && !is_host_failure(seen->fault.code))
+    incident.since = {now.wall.ms - (now.mono - *timers.worse) / std::chrono::milliseconds(1)};
+  describe(incident, seen->fault, fallen);
   ++incident.revision;
   incident.reminder = !worse;
   incident.changed = now.wall;
@@ -428,6 +470,8 @@ void Tracker::open_due(const Site& site, Incidents& incidents, Now now) {
       continue;
     Incident incident = witnessed(site, fault.local ? Kind::kLocalFault : Kind::kFault, now);
     describe(incident, fault);
+    for (const std::string& name : one.down)
+      if (incident.harms.size() < kMaxHarms) incident.harms.insert(harm(kDownHarm, name));
     incident.began = incident.since = one.began;
     // It could only get there once it is no longer true.
     if (fault.code == kUndelivered && !fault.symptoms.empty())

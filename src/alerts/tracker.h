@@ -69,6 +69,8 @@ class Tracker {
     Duration serious{};    ///< the part of that in which it was not `passing`
     bool passing = false;  ///< by its urgency, or because it is planned
     std::optional<Instant> planned_until = {};
+    std::vector<std::string> down = {};  ///< Fault::down, unless that was long ago
+    Instant down_at;
 
     void update(const Fault& latest, bool unbroken, Duration elapsed, Now now);
   };
@@ -85,7 +87,9 @@ class Tracker {
     Instant revised;
     Instant seen;
     std::optional<Instant> worse = {};
-    bool muted = false;  ///< its fault was, when it was last seen
+    Instant degraded_since = kNever;  ///< with nothing down
+    bool recovered = false;           ///< that has lasted, so that a new outage is news
+    bool muted = false;               ///< its fault was, when it was last seen
   };
 
   void trace(const Site& site, const IncidentId& id, const Incident& incident, Instant now);
@@ -95,6 +99,8 @@ class Tracker {
                              Instant now) const;
   /// The fault has had a break or has changed, since this host learned of the incident.
   [[nodiscard]] bool has_restarted(const IncidentId& id, const Watch& seen) const;
+  static void watch_for_worse(const Site& site, const Incident& incident, const Watch* seen,
+                              Timers& timers, Instant now);
   void follow(const Site& site, const IncidentId& id, Incident& incident, Now now);
   void open_due(const Site& site, Incidents& incidents, Now now);
   void release_events(const Site& site, Incidents& incidents, Now now);

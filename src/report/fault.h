@@ -29,6 +29,7 @@ struct Fault {
   bool outage = false;  ///< a service or a project is down or degraded by it
   /// Not zero for planned work, such as a reboot or a move: it is no fault for that long.
   Duration planned = {};
+  std::vector<std::string> down = {};  ///< of `services` and `projects`: not just degraded
 };
 
 }  // namespace kith

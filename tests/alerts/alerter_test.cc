@@ -83,6 +83,39 @@ TEST_CASE("alerts: a sender that dies during its request is replaced, and repeat
   CHECK(world.titles() == "web is broken");
 }
 
+TEST_CASE("alerts: a degraded service that goes down is sent again, but not at each crash") {
+  World world(3);
+  Fault& web = world.faults.emplace_back(fault_named("web"));
+  web.services = {"web"};
+  const auto run = [&](bool down, std::chrono::seconds time) {
+    web.down = down ? web.services : std::vector<std::string>();
+    world.run(time);
+  };
+  for (const bool down : {false, true, false, true, false}) run(down, down ? 1min : 3min);
+  CHECK(world.titles() == "web is broken");
+  run(true, 3min);
+  REQUIRE(world.titles() == "web is broken|web is down");
+  CHECK(world.got["phone"][1].text.starts_with("web is down\nweb is broken\n"));
+  for (size_t host = 0; host < 3; ++host) world.start(host);
+  for (const bool down : {true, false, true}) run(down, 5min);
+  CHECK(world.got["phone"].size() == 2);
+  for (const bool down : {false, true}) run(down, 10min);
+  CHECK(world.titles() == "web is broken|web is down|web is down");
+}
+
+TEST_CASE("alerts: a crash loop that is opened between two crashes is sent once") {
+  World world(1);
+  Fault& web = world.faults.emplace_back(fault_named("web"));
+  web.services = web.down = {"web"};
+  world.run(10s);
+  web.urgency = Urgency::kAtOnce;
+  web.down.clear();
+  world.run(5s);
+  web.down = web.services;
+  world.run(10min);
+  CHECK(world.titles() == "web is broken");
+}
+
 TEST_CASE("alerts: a dead host that is removed is not said to be back") {
   World world(3);
   world.cut_power(2);

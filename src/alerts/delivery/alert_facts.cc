@@ -12,7 +12,9 @@
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
 #include "probes/cluster_view.h"
+#include "projects/hosts/unit_answer.h"
 #include "projects/hosts/unit_fates.h"
+#include "projects/hosts/unit_status.h"
 #include "projects/overview.h"
 #include "projects/project.h"
 #include "projects/promotions.h"
@@ -67,6 +69,18 @@ void add_projects_in_place(const StoragePlan& plan, Fault& fault) {
     if (const CopySet* set = plan.copy_set_of({service, 1, {}}))
       for (const auto& [name, project] : unit_or_empty(set->policy).projects)
         fault.projects.push_back(name);
+}
+
+/// A failing container has one fault, whether its project is degraded or down by it.
+void add_down_projects(Cluster& cluster, std::vector<Fault>& faults) {
+  if (std::ranges::count(faults, kContainerFailing, &Fault::code) == 0) return;
+  const auto no_clock = [](WallTime) { return std::string(); };
+  for (const ProtectedHost& host : describe_protected_hosts(cluster_view(cluster), {}, no_clock))
+    for (const ProtectedProject& project : host.projects)
+      for (Fault& fault : faults)
+        if (project.state == "down" && fault.code == kContainerFailing &&
+            std::ranges::count(fault.projects, project.name) != 0)
+          fault.down.push_back(project.name);
 }
 
 /// Status reminds the owner of such a project, but the move was planned work.
@@ -161,6 +175,7 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
                                                    "Until it is back, " + listed(*exposed) +
                                                        " would not survive the next failure."});
   }
+  add_down_projects(cluster, faults);
   add_starts(cluster.services(), cluster.tasks(), faults);
   return faults;
 }

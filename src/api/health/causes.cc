@@ -363,6 +363,8 @@ class CauseFinder {
               .urgency = loops ? Urgency::kAtOnce : Urgency::kLasting});
     }
     out_[*cause].services.push_back(doc.name);
+    if (health.state == ServiceState::kDown && !doc.spec.unit)
+      out_[*cause].down.push_back(doc.name);
     explain_risk(doc.name, *cause);
     return service.cause = cause;
   }
