@@ -50,7 +50,8 @@ ApiServer::ApiServer(Loop& loop, Cluster& cluster)
 
 void ApiServer::handle(const ExchangePtr& exchange, Access access) {
   if (mounted_ && mounted_(exchange, access)) return;
-  if (access == Access::kPublic && !public_routes_)
+  if (access == Access::kPublic && !public_routes_ &&
+      exchange->request().path != "/kith/v1/monitor")
     return exchange->send_error(
         403,
         "this port serves only the dashboard. To serve metrics and status without a login, add the "

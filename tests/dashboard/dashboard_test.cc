@@ -140,7 +140,7 @@ TEST_CASE("dashboard: a login opens none of the socket's routes, and public ones
   CHECK(site.browse("GET", "/kith/v1/status", "").status == 200);
 }
 
-TEST_CASE("dashboard: by default the listener serves the dashboard, and no route of the API") {
+TEST_CASE("dashboard: by default the listener serves only the dashboard and the check") {
   Site site(ApiConfig{}.public_routes);
   const std::string token = site.log_in();
   CHECK(site.browse("GET", "/", "").status == 200);
@@ -151,8 +151,10 @@ TEST_CASE("dashboard: by default the listener serves the dashboard, and no route
       const std::string method(route.method == "*" ? "POST" : route.method);
       const std::string target = example_of(route, site);
       CAPTURE(target);
-      CHECK(site.browse(method, target, "").status == 403);
+      CHECK(site.browse(method, target, "").status ==
+            (route.path == "/kith/v1/monitor" ? 200 : 403));
     }
+  CHECK(site.browse("GET", "/kith/v1/monitor", "").body == "ok\n");
   CHECK(site.browse("GET", "/metrics", "").body.find("`api.listen: 127.0.0.1:7118`") !=
         std::string::npos);
   CHECK(site.ask("GET", "/metrics").status == 200);

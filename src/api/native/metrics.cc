@@ -11,6 +11,7 @@
 #include "api/native/native_json.h"
 #include "cluster/cluster_storage.h"
 #include "failover/input.h"
+#include "projects/overview.h"
 #include "projects/readiness.h"
 #include "projects/service_view.h"
 
@@ -154,6 +155,14 @@ void write_health(std::span<const ServiceHealth> services, Writer& out) {
     }
 }
 
+void write_projects(const ProjectStates& projects, Writer& out) {
+  out.head("kith_project_state", "gauge", "1 for the state that `kith status` shows, else 0.");
+  for (const auto& [name, present] : projects)
+    for (const std::string_view state : kProjectStates)
+      out.value("kith_project_state", label("project", name) + "," + label("state", state),
+                state == present ? 1 : 0);
+}
+
 void write_nodes(std::span<const NodeEntry> nodes, Writer& out) {
   // A reinstalled host is listed twice under one name, and a series must be unique.
   std::map<std::string, bool> up;
@@ -226,7 +235,8 @@ void write_counters(const StatusReport& status, Writer& out) {
 }  // namespace
 
 std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
-                         const Forecasts& forecasts, const Unattended& unattended, WallTime now) {
+                         const Forecasts& forecasts, const Unattended& unattended, WallTime now,
+                         const ProjectStates& projects) {
   const StatusReport status = cluster.status();
   const std::vector<NodeEntry> nodes = cluster.nodes();
   const std::vector<ServiceEntry> services = cluster.services();
@@ -274,6 +284,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
     out.value("kith_service_survives_host_loss",
               label("service", name) + "," + label("protected", one.promised ? "true" : "false"),
               one.survival == Survival::kYes || one.survival == Survival::kDegraded ? 1 : 0);
+  write_projects(projects, out);
   write_nodes(nodes, out);
   write_unattended(unattended, out);
   if (storage != nullptr) write_disks(storage->disks(), out);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 
 #include "cluster/cluster.h"
@@ -9,9 +10,12 @@ namespace kith {
 
 struct Unattended;
 
+/// See `project_states`.
+using ProjectStates = std::map<std::string, std::string_view>;
+
 /// Prometheus text format, version 0.0.4. `storage` may be null.
 [[nodiscard]] std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
                                        const Forecasts& forecasts, const Unattended& unattended,
-                                       WallTime now);
+                                       WallTime now, const ProjectStates& projects = {});
 
 }  // namespace kith

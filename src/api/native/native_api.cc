@@ -25,6 +25,7 @@
 #include "history/entries.h"
 #include "history/incidents.h"
 #include "probes/cluster_view.h"
+#include "projects/overview.h"
 #include "projects/protection_checks.h"
 #include "report/answers.h"
 
@@ -33,6 +34,13 @@ namespace {
 
 constexpr std::string_view kPrefix = "/kith/v1/";
 constexpr size_t kMaxChecked = 16 << 20;  // a stack, with templates of secrets and configs
+/// A forecast places everything once per host, and anybody may ask for one.
+constexpr Duration kForecastAge = std::chrono::seconds(5);
+
+std::vector<ServiceHealth> health_in(const ClusterView& view) {
+  return service_health(view.services, view.tasks, view.nodes,
+                        view.placement ? &*view.placement : nullptr, view.now.wall);
+}
 
 Cluster::Created key_reply(const ExchangePtr& exchange) {
   return [exchange](const Result<std::string>& id) {
@@ -177,18 +185,35 @@ void NativeApi::incidents(const Call& call) {
 }
 
 void NativeApi::metrics(const Call& call) {
-  // A forecast places everything once per host, and anybody may scrape.
-  constexpr Duration kForecastAge = std::chrono::seconds(5);
-  if (cluster_.storage() != nullptr && read_now().mono >= forecasts_until_) {
+  if (read_now().mono >= forecasts_until_) {
     refresh_evidence(
         cluster_, [] {}, kEvidenceLasts);  // for the next scrape
-    forecasts_ = checked_forecasts(cluster_view(cluster_));
+    const ClusterView view = cluster_view(cluster_);
+    if (view.placement) forecasts_ = checked_forecasts(view);
+    project_states_ = project_states(health_in(view), describe_protected_hosts(cluster_));
     forecasts_until_ = read_now().mono + kForecastAge;
   }
   const WallTime now = read_now().wall;
   call.exchange->send(200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
                       metrics_text(call.view, cluster_.storage(), forecasts_,
-                                   unattended_state(cluster_, now), now));
+                                   unattended_state(cluster_, now), now, project_states_));
+}
+
+void NativeApi::monitor(const Call& call) {
+  const auto answer = [this, exchange = call.exchange] {
+    if (read_now().mono >= verdict_until_) {
+      const ClusterView view = cluster_view(cluster_);
+      std::vector<ServiceHealth> services = health_in(view);
+      if (!view.copy_sets().empty()) add_survival(services, checked_forecasts(view));
+      verdict_ = monitor_verdict(view.nodes, services, describe_protected_hosts(cluster_),
+                                 project_statuses(view));
+      verdict_until_ = read_now().mono + kForecastAge;
+    }
+    exchange->send(verdict_ == kAllWell ? 200 : 503,
+                   {{"Content-Type", "text/plain"}, {"Cache-Control", "no-store"}},
+                   std::string(verdict_) + "\n");
+  };
+  read_now().mono < verdict_until_ ? answer() : refresh_evidence(cluster_, answer);
 }
 
 void NativeApi::health(const Call& call) {

@@ -78,6 +78,8 @@ class NativeApi {
   void incidents(const Call& call);
   /// Public too. Beside `Call::view` it reads other state, of which it prints names and numbers.
   void metrics(const Call& call);
+  /// Served even without `api.listen`, so it answers with one word and no name.
+  void monitor(const Call& call);
 
   void health(const Call& call);
   void faults(const Call& call);
@@ -186,9 +188,12 @@ class NativeApi {
   SnapshotsApi snapshots_;
   RestoreApi restores_;
   PointsApi points_;
-  HttpProxy peers_;      ///< to other nodes only
-  Forecasts forecasts_;  ///< for the metrics
+  HttpProxy peers_;                                         ///< to other nodes only
+  Forecasts forecasts_;                                     ///< for the metrics
+  std::map<std::string, std::string_view> project_states_;  ///< likewise
   Instant forecasts_until_ = Instant::min();
+  std::string_view verdict_;  ///< for monitors
+  Instant verdict_until_ = Instant::min();
 };
 
 /// `web.2`, or `web.nas` and `web.<node id>` for a global service's slot.

@@ -19,6 +19,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
   using enum Access;
   static const Row kRows[] = {
       {{"GET", "/metrics", kPublic}, &NativeApi::metrics},
+      {{"GET", "/kith/v1/monitor", kPublic}, &NativeApi::monitor},
       {{"GET", "/kith/v1/status", kPublic},
        [](const Call& c) {
          c.exchange->send_json(
