@@ -151,6 +151,36 @@ void print_outlook(const ProtectedHost& host, const CauseView& view, bool named)
                 (named ? "for " + Subject::of_unit(host.name).text() + ", " : "") + out);
 }
 
+/// `projects`: with those of protected hosts, each of which has the drill of its host.
+void print_drills(const Json& projects, std::span<const ProtectedHost> hosts, bool verbose,
+                  Format format) {
+  std::map<std::string, Json> drills;
+  for (const Json& one : projects)
+    if (one.contains("drill") && text_at(one, "protection") != "off")
+      drills[text_at(one, text_at(one, "unit").empty() ? "name" : "unit")] = one.at("drill");
+  std::vector<std::string> untried;
+  std::vector<std::string> passed;
+  for (const auto& [name, drill] : drills) {
+    const std::string subject = project_subject(hosts, name).text();
+    const std::string result = text_at(drill, "result");
+    if (drill.is_null()) {
+      untried.push_back(subject);
+    } else if (result == "passed" && !verbose && drills.size() > kMaxRoutineRows) {
+      passed.push_back(subject);
+    } else {
+      const std::string when =
+          result == "running" ? "under way" : from_now(rfc3339({count_at(drill, "ended_ms")}));
+      print_field("Last drill", (drills.size() > 1 ? "for " + subject + ", " : "") + when + ". " +
+                                    one_line(text_at(drill, "summary"), kReasonWidth, format));
+    }
+  }
+  if (!passed.empty())
+    print_field("Last drill", "passed for " + listed(passed) + ". --verbose shows when");
+  if (!untried.empty())
+    print_field("Last drill", "never" + (drills.size() > 1 ? " for " + listed(untried) : "") +
+                                  ". `kith drill` tries a failover");
+}
+
 /// While the host is down. A protected host has that in its story.
 void print_lost_writes(const AgentClient& agent, const Json& services, Format format) {
   const auto of_service = [&](const Json& outage) {
@@ -399,6 +429,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   for (const ProtectedHost& host : *hosts)
     print_outlook(host, view, !only_hosts || hosts->size() > 1);
   print_survival(*services, *nodes, view, verbose, format);
+  print_drills(field(*status, {"projects"}), *hosts, verbose, format);
   print_lost_writes(agent, *services, format);
   print_field("Hosts", hosts_summary(*nodes));
   print_floating(field(*status, {"floating"}), *projects, *hosts, verbose);

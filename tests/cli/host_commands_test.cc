@@ -217,6 +217,8 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: status has at most 25 lines, and s
     }
     once = {"mail was left", "and 4 more are down"};
   }
+  answers["/kith/v1/projects"][0]["drill"] = nullptr;
+  once.emplace_back("Last drill: never. `kith drill` tries a failover\n");
   const std::string out = ask({"status"}).out;
   CAPTURE(out);
   CHECK(std::ranges::count(out, '\n') <= 25);
@@ -225,6 +227,28 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: status has at most 25 lines, and s
     for (const char* word : {"host-nas", "Services:", "1 service", "As above"})
       CHECK_MESSAGE(!has(said, word), said);
   CHECK(has(ask({"status", "--format", "json"}).out, "host-nas_containers"));
+}
+
+TEST_CASE_FIXTURE(HostAgent, "drill: status has the last one of each host and protected stack") {
+  const auto drill = [](const char* result, const char* summary) {
+    const int64_t ended = read_now().wall.ms - 60 * 3'600'000;
+    return Json{{"result", result}, {"summary", summary}, {"ended_ms", ended}};
+  };
+  Json& projects = answers["/kith/v1/projects"];
+  const auto add = [&](const char* name, const char* protection, const Json& last) {
+    projects.push_back({{"name", name}, {"protection", protection}, {"drill", last}});
+  };
+  projects.push_back(member("mail", false));
+  projects[0]["drill"] = projects[1]["drill"] = drill("passed", "Passed: down for 3.2 s");
+  add("scratch", "off", nullptr);
+  CHECK(has(ask({"status"}).out, "\nLast drill: 3 days ago. Passed: down for 3.2 s\nHosts:"));
+  add("shop", "protected", drill("failed", "Failed: port 80 is closed"));
+  for (const char* name : {"a", "b", "c"}) add(name, "protected", nullptr);
+  CHECK(has(ask({"status"}).out,
+            "Last drill: for shop, 3 days ago. Failed: port 80 is closed\n"
+            "Last drill: passed for protected host nas. --verbose shows when\n"
+            "Last drill: never for a, b and c. "));
+  CHECK(has(ask({"status", "--verbose"}).out, "for protected host nas, 3 days ago. Passed"));
 }
 
 TEST_CASE_FIXTURE(HostAgent, "sync: status has the lag and its cause once, and warns of nothing") {
