@@ -120,7 +120,8 @@ std::string local_time_text(WallTime at) {
   return formatted_time(at, "%F %T %Z");
 }
 
-Result<WallTime> parse_restore_time(const std::string& text, WallTime now) {
+Result<WallTime> parse_restore_time(const std::string& text, WallTime now,
+                                    const std::string& flag) {
   auto at = parse_clock_time(text, now);
   // A bare number would count as seconds since 1970.
   if (!at && at.error().code == ErrorCode::kNotFound && text.find_last_of("smh") + 1 == text.size())
@@ -130,13 +131,14 @@ Result<WallTime> parse_restore_time(const std::string& text, WallTime now) {
       error == std::errc{} && std::string_view(end) == "d")
     at = WallTime{now.ms - int64_t{days} * 86'400'000};
   if (!at)
-    return fail("--at " + text + ": " +
+    return fail(flag + " " + text + ": " +
                 (at.error().code == ErrorCode::kNotFound
                      ? "write how long ago, a time of day or a date, such as 10m, 2h, 3d, 14:05 or "
                        "'2026-11-24 14:05'"
                      : at.error().message));
   if (at->ms / 1000 > now.ms / 1000)
-    return fail("--at " + text + ": that is in the future. It is " + local_time_text(now) + " now");
+    return fail(flag + " " + text + ": that is in the future. It is " + local_time_text(now) +
+                " now");
   return at;
 }
 

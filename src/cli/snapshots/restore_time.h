@@ -10,7 +10,8 @@ namespace kith {
 
 /// A span before `now`, the last such time of day, or a date with or without a time. Those are in
 /// this host's time zone, unless `Z`, `UTC` or an offset follows.
-[[nodiscard]] Result<WallTime> parse_restore_time(const std::string& text, WallTime now);
+[[nodiscard]] Result<WallTime> parse_restore_time(const std::string& text, WallTime now,
+                                                  const std::string& flag = "--at");
 /// `2026-11-24 14:05:19 CET`
 [[nodiscard]] std::string local_time_text(WallTime at);
 
