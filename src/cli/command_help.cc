@@ -41,7 +41,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith events", "kith events -f --since 10m"},
       {"kith exec", "kith exec db psql -U postgres\nkith exec -it shop_web.2 sh"},
       {"kith explain", "kith explain web\nkith explain web.2"},
-      {"kith history", "kith history"},
+      {"kith history", "kith history\nkith history wiki --since 30d"},
       {"kith images", "kith images push own:1"},
       {"kith images push", "kith images push own:1\nkith images push own:1 nas"},
       {"kith import", "kith import swarm --dry-run"},

@@ -30,7 +30,9 @@ int show_explanation(const AgentClient& agent, const std::string& name, Format f
 /// `network`: only there; empty: on all of them.
 int show_name(const AgentClient& agent, const std::string& name, const std::string& network,
               Format format);
-int show_history(const AgentClient& agent, Format format);
+/// `name`: a project, a service or a host. Both may be empty.
+int show_history(const AgentClient& agent, const std::string& name, const std::string& since,
+                 Format format);
 int show_events(const AgentClient& agent, bool follow, const std::string& since, Format format);
 /// How much of a log.
 struct LogChoice {

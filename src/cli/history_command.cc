@@ -5,6 +5,8 @@
 #include "cli/snapshots/restore_time.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
+#include "io/http.h"
+#include "io/loop.h"
 
 namespace kith {
 namespace {
@@ -47,14 +49,49 @@ void print_incident(const Json& incident, Format format) {
   print(outages.empty() ? "\n" : table.indented());
 }
 
+/// To the minute, however long it is.
+std::string total_span(int64_t ms) {
+  const int64_t minutes = (ms + 59'999) / 60'000;
+  if (minutes <= 120) return outage_span(ms);
+  return std::to_string(minutes / 60) + " h " + std::to_string(minutes % 60) + " min";
+}
+
+std::string total_text(const Json& total) {
+  const int64_t down = count_at(total, "down_ms");
+  const int64_t planned = count_at(total, "planned_ms");
+  if (down == 0) return "none";
+  return total_span(down) + (field(total, {"at_least"}) == true ? " or longer" : "") + " in " +
+         counted(static_cast<size_t>(count_at(total, "incidents")), "incident") +
+         (planned == 0      ? ""
+          : planned == down ? ", all planned"
+                            : ", with " + total_span(planned) + " planned") +
+         (field(total, {"lasts"}) == true ? ". An outage is not over yet" : "");
+}
+
 }  // namespace
 
-int show_history(const AgentClient& agent, Format format) {
-  const auto incidents = ask_list(agent, "/kith/v1/history");
+int show_history(const AgentClient& agent, const std::string& name, const std::string& since,
+                 Format format) {
+  std::string query = "?name=" + percent_encode(name);
+  std::string period = "in the last year";
+  if (!since.empty()) {
+    const auto from = parse_restore_time(since, read_now().wall, "--since");
+    if (!from) return fail_with(from.error());
+    query += "&since=" + std::to_string(std::max<int64_t>(from->ms / 1000, 0));
+    period = "since " + local_time_text(*from);
+  }
+  // An agent of 0.6.0 has no total, and would ignore the selection.
+  const auto total = ask_json(agent, "/kith/v1/downtime" + query);
+  if (!total && (!unknown_route(total.error()) || !name.empty() || !since.empty()))
+    return fail_with(total.error());
+  const auto incidents = ask_list(agent, "/kith/v1/history" + query);
   if (!incidents) return fail_with(incidents.error());
   if (format == Format::kJson) return report_json(*incidents);
-  if (incidents->empty()) print("No incident was recorded in the last year.\n");
+  const std::string of = name.empty() ? "" : "of " + name + " ";
+  if (incidents->empty()) print("No incident " + of + "was recorded " + period + ".\n");
   for (const Json& incident : *incidents) print_incident(incident, format);
+  if (total && !incidents->empty())
+    print("Total downtime " + of + period + ": " + total_text(*total) + ".\n");
   return 0;
 }
 

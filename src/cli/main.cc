@@ -1062,9 +1062,16 @@ class CommandLine {
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
-    add_table(app_, "history", "List the last year's outages, with their causes", [&o] {
-      return (o.updates ? show_update_history : show_history)(o.agent(), o.shape());
-    })->add_flag("--updates", o.updates, "List the updates and deploys instead");
+    CLI::App* history =
+        add_table(app_, "history", "List the last year's outages, with their causes", [&o] {
+          return o.updates ? show_update_history(o.agent(), o.shape())
+                           : show_history(o.agent(), o.stack.name, o.since, o.shape());
+        });
+    CLI::Option* updates =
+        history->add_flag("--updates", o.updates, "List the updates and deploys instead");
+    project_option(history, "NAME,", "all")->excludes(updates);
+    history->add_option("--since", o.since, "A date, or how long ago, such as 2026-11-01 or 30d")
+        ->excludes(updates);
     CLI::App* events = add_cut_table(app_, "events", "Show cluster events", [&o] {
       return show_events(o.agent(), o.follow, o.since, o.shape());
     });

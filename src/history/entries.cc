@@ -52,6 +52,20 @@ Json code_json(const CodeAndWords& one) {
   return one.code == nullptr ? Json() : Json(one.code);
 }
 
+/// `key`: as in Account::outages.
+bool selects(const Selection& selection, const std::string& key) {
+  const std::string& name = selection.name;
+  if (name.empty() || key == name) return true;
+  if (const size_t slash = key.find('/'); slash != std::string::npos)
+    return key.substr(slash + 1) == name || key.substr(0, slash) == selection.unit;
+  const auto stack = selection.stacks.find(key);
+  return stack != selection.stacks.end() ? stack->second == name : key.starts_with(name + "_");
+}
+
+bool is_of_host(const Account& incident, const Selection& selection) {
+  return !selection.unit.empty() && incident.name == selection.name;
+}
+
 /// The incidents of one event, the oldest first. A drill has one for each way.
 struct Entry {
   std::vector<Account> parts;
@@ -69,13 +83,18 @@ struct Entry {
     return out;
   }
   /// By the names that users know. Containers that have run on had no outage.
-  [[nodiscard]] std::vector<std::pair<std::string, Outage>> outages() const {
+  [[nodiscard]] std::vector<std::pair<std::string, Outage>> outages(
+      const Selection& selection = {}) const {
     std::vector<std::pair<std::string, Outage>> out;
     for (const Account& part : parts)
       for (const auto& [key, outage] : part.outages)
-        if (outage.down_ms != 0 || outage.has_loss())
+        if ((outage.down_ms != 0 || outage.has_loss()) &&
+            (is_of_host(part, selection) || selects(selection, key)))
           out.emplace_back(key.substr(key.find('/') + 1), outage);
     return out;
+  }
+  [[nodiscard]] bool concerns(const Selection& selection) const {
+    return selection.name.empty() || is_of_host(first(), selection) || !outages(selection).empty();
   }
   [[nodiscard]] bool has_moved() const {
     return std::ranges::any_of(first().outages, [&](const auto& one) {
@@ -284,15 +303,70 @@ Json outage_answer(const std::string& name, const Outage& outage) {
           {"started_by", code_json(words_of(kStartWords, outage.started_by))}};
 }
 
+std::vector<Entry> selected_entries(const std::vector<Account>& incidents, int64_t now,
+                                    const Selection& selection) {
+  std::vector<Entry> out = entries_of(incidents);
+  std::erase_if(out, [&](const Entry& entry) {
+    return entry.ended().value_or(INT64_MAX) < std::max(selection.since, now - kKeptMs) ||
+           !entry.concerns(selection);
+  });
+  return out;
+}
+
+/// Of the time that at least one of them covers. Each has its beginning and its end.
+int64_t covered_ms(const std::multimap<int64_t, int64_t>& spans) {
+  int64_t out = 0;
+  int64_t reached = INT64_MIN;
+  for (const auto& [from, to] : spans) {
+    out += std::max(to, reached) - std::max(from, reached);
+    reached = std::max(to, reached);
+  }
+  return out;
+}
+
 }  // namespace
 
-std::string history_json(const std::vector<Account>& incidents, int64_t now) {
+bool mentions(const std::vector<Account>& incidents, const Selection& selection) {
+  return std::ranges::any_of(entries_of(incidents),
+                             [&](const Entry& entry) { return entry.concerns(selection); });
+}
+
+std::string downtime_json(const std::vector<Account>& incidents, int64_t now,
+                          const Selection& selection) {
+  const int64_t since = std::max(selection.since, now - kKeptMs);
+  std::multimap<int64_t, int64_t> all;
+  std::multimap<int64_t, int64_t> unplanned;
+  size_t count = 0;
+  bool at_least = false;
+  bool lasts = false;
+  for (const Entry& entry : selected_entries(incidents, now, selection)) {
+    const size_t before = all.size();
+    for (const auto& [name, outage] : entry.outages(selection)) {
+      const int64_t from = std::max(outage.began, since);
+      const int64_t to = outage.down_ms ? outage.began + *outage.down_ms : now;
+      lasts = lasts || !outage.down_ms;
+      if (to <= from) continue;
+      all.emplace(from, to);
+      if (!entry.first().planned()) unplanned.emplace(from, to);
+      at_least = at_least || (outage.at_least && outage.began > since);
+    }
+    if (all.size() != before) ++count;
+  }
+  return dump({{"since_ms", since},
+               {"down_ms", covered_ms(all)},
+               {"planned_ms", covered_ms(all) - covered_ms(unplanned)},
+               {"incidents", count},
+               {"at_least", at_least},
+               {"lasts", lasts}});
+}
+
+std::string history_json(const std::vector<Account>& incidents, int64_t now,
+                         const Selection& selection) {
   JsonList out;
-  for (const Entry& entry : entries_of(incidents)) {
-    if (entry.ended().value_or(now) < now - kKeptMs) continue;
+  for (const Entry& entry : selected_entries(incidents, now, selection)) {
     const Account& first = entry.first();
     Json outages = Json::array();
-    for (const auto& [name, outage] : entry.outages())
+    for (const auto& [name, outage] : entry.outages(selection))
       outages.push_back(outage_answer(name, outage));
     out.add({{"id", first.host.docker_id() + "-" + std::to_string(first.episode) + "-" +
                         std::to_string(first.first_date())},

@@ -129,6 +129,18 @@ TEST_CASE_FIXTURE(LeftAgent, "sync: protect shows the choices, and an earlier ag
     CHECK(run({"protect", "--sync", other}).status == 2);
 }
 
+TEST_CASE_FIXTURE(LeftAgent, "history: it ends with the total, and no selection is ignored") {
+  answers["/kith/v1/history"] = Json::array({{{"began_ms", 1}, {"ended_ms", 2}}});
+  answers["/kith/v1/status"]["version"] = "0.6.0";
+  CHECK(run({"history"}).status == 0);
+  CHECK(has(run({"history", "wiki"}).error, "0.6.0"));
+  answers["/kith/v1/downtime"] = {{"down_ms", 7'260'000}, {"planned_ms", 9000}, {"incidents", 2}};
+  CHECK(run({"history", "-p", "wiki"})
+            .out.ends_with("Total downtime of wiki in the last year: 2 h 1 min in 2 incidents, "
+                           "with 9 s planned.\n"));
+  CHECK(has(run({"history", "--since", "lately"}).error, "--since lately: write how long ago"));
+}
+
 TEST_CASE_FIXTURE(LeftAgent, "sync: the history says no commit, and only if the agent does") {
   Json outage = {{"name", "wiki"}, {"down_ms", 9000}, {"loss", "at_most"}, {"lost_ms", 4000}};
   const auto shown = [&] {

@@ -1087,5 +1087,56 @@ TEST_CASE("history: what is unreadable in a page is skipped") {
   CHECK(Json::parse(history_json(incidents_of(accounts_in(pages)), 10)).size() == 1);
 }
 
+TEST_CASE("history: a selection has its own outages, and overlapping ones count once") {
+  const auto outage = [](int64_t after, std::optional<int64_t> down_ms) {
+    return Outage{.began = kStart + after, .down_ms = down_ms, .ran_on = "h1"};
+  };
+  const auto account = [](uint32_t episode, Cause cause, int64_t after,
+                          std::map<std::string, Outage> outages) {
+    return Account{.host = id_of(0),
+                   .episode = episode,
+                   .name = "h0",
+                   .epoch = episode,
+                   .cause = cause,
+                   .began = kStart + after,
+                   .back = kStart + after + 60'000,
+                   .outages = std::move(outages),
+                   .witness = id_of(1)};
+  };
+  const auto incidents = incidents_of(
+      {account(1, Cause::kHostDown, 0,
+               {{"shop_db", outage(0, 10'000)},
+                {"shop_gone", outage(5000, 15'000)},
+                {"shop_old_db", outage(0, 50'000)},
+                {"host-nas/wiki", outage(0, 7000)}}),
+       account(2, Cause::kReboot, 1'000'000, {{"shop_db", outage(1'000'000, 3000)}}),
+       account(3, Cause::kHostDown, 2'000'000, {{"host-nas/blog", outage(2'000'000, {})}})});
+  const int64_t now = kStart + 2'100'000;
+  Selection chosen{.name = "shop", .stacks = {{"shop_db", "shop"}, {"shop_old_db", "shop_old"}}};
+  const auto total = [&] { return Json::parse(downtime_json(incidents, now, chosen)); };
+  const auto entries = [&] { return Json::parse(history_json(incidents, now, chosen)); };
+  REQUIRE(entries().size() == 2);
+  CHECK(entries()[1]["outages"].size() == 2);
+  CHECK(total()["down_ms"] == 23'000);
+  CHECK(total()["planned_ms"] == 3000);
+  CHECK(total()["incidents"] == 2);
+  chosen.since = kStart + 12'000;
+  CHECK(total()["down_ms"] == 11'000);
+  chosen.since = kStart + 500'000;
+  CHECK(entries().size() == 1);
+
+  chosen = {.name = "wiki"};
+  CHECK(total()["down_ms"] == 7000);
+  CHECK(total()["lasts"] == false);
+  chosen = {.name = "nas", .unit = "host-nas"};
+  CHECK(total()["down_ms"] == 107'000);
+  CHECK(total()["lasts"] == true);
+  for (const char* name : {"", "h0"}) {
+    chosen = {.name = name, .unit = "host-h0"};
+    CHECK(total()["down_ms"] == 153'000);
+  }
+  CHECK_FALSE(mentions(incidents, {.name = "sho"}));
+}
+
 }  // namespace
 }  // namespace kith::history

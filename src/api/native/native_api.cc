@@ -179,9 +179,31 @@ void NativeApi::events(const Call& call) {
 }
 
 void NativeApi::incidents(const Call& call) {
-  const auto accounts = history::accounts_in(cluster_.actions(history::kRecordPrefix));
-  call.exchange->send_json(
-      200, history::history_json(history::incidents_of(accounts), read_now().wall.ms));
+  const ExchangePtr& exchange = call.exchange;
+  const WallTime now = read_now().wall;
+  const auto all =
+      history::incidents_of(history::accounts_in(cluster_.actions(history::kRecordPrefix)));
+  history::Selection selection{.name = query_of(exchange, "name")};
+  if (const std::string since = query_of(exchange, "since"); !since.empty()) {
+    const auto at = parse_time(since, now);
+    if (!at) return exchange->send_error(400, "since: '" + since + "' is not a time, such as 24h");
+    selection.since = at->ms;
+  }
+  if (const std::string& name = selection.name; !name.empty()) {
+    const std::vector<ServiceEntry> services = cluster_.services();
+    const std::vector<NodeEntry> nodes = cluster_.nodes();
+    const NamedProjects projects = named_projects(services);
+    for (const ServiceEntry& one : services)
+      selection.stacks[one.doc.name] = stack_of(one.doc.spec);
+    if (!projects.contains(name)) selection.unit = unit_name_of(name);
+    const auto has_name = [&](const NodeEntry& node) { return node.view.name == name; };
+    if (!projects.contains(name) && !selection.stacks.contains(name) &&
+        std::ranges::none_of(nodes, has_name) && !history::mentions(all, selection))
+      return refuse_with(exchange, no_such_subject(name, projects, nodes));
+  }
+  const bool total = path_segments(exchange->request().path).back() == "downtime";
+  exchange->send_json(200, total ? history::downtime_json(all, now.ms, selection)
+                                 : history::history_json(all, now.ms, selection));
 }
 
 void NativeApi::metrics(const Call& call) {

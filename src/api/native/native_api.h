@@ -74,7 +74,7 @@ class NativeApi {
   static void name(const Call& call);
   /// Public too. It filters each event by `Call::access`.
   void events(const Call& call);
-  /// Public too. The history has only names and times.
+  /// Public too. The history and its total downtime have only names and times.
   void incidents(const Call& call);
   /// Public too. Beside `Call::view` it reads other state, of which it prints names and numbers.
   void metrics(const Call& call);

@@ -46,6 +46,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/dns/{name}", kPublic}, &name},
       {{"GET", "/kith/v1/events", kPublic}, &NativeApi::events},
       {{"GET", "/kith/v1/history", kPublic}, &NativeApi::incidents},
+      {{"GET", "/kith/v1/downtime", kPublic}, &NativeApi::incidents},
 
       {{"POST", "/kith/v1/keys", kAdmin}, &NativeApi::add_key},
       {{"POST", "/kith/v1/keys/rotate", kAdmin}, &NativeApi::rotate_keys},
