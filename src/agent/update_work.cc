@@ -17,6 +17,7 @@
 #include "probes/image_choice.h"
 #include "projects/operations/update_json.h"
 #include "protected_host/definition.h"
+#include "snapshots/exclusions.h"
 #include "snapshots/restic/part_upload.h"
 
 namespace kith {
@@ -89,9 +90,16 @@ class UpdateJob {
         SnapshotNews::read(lines->substr(lines->rfind('\n', lines->size() - 2) + 1));
     if (last.state != SnapshotNews::State::kGood) return fail(last.error);
     if (last.gaps) return fail("snapshot " + last.id + " lacks data or an image");
-    for (const std::string& item : order_.written)
+    const auto setting = ask_json(agent_, "/kith/v1/snapshots/setting");
+    if (!setting) return fail(setting.error());
+    for (const StorageItem& item : order_.written) {
       for (const std::string& what : last.left_out)
-        if (what.starts_with(item + ": ")) return fail("it leaves out " + what);
+        if (what.starts_with(item.text() + ": ")) return fail("it leaves out " + what);
+      // It may lie inside another mount.
+      if (const std::string pattern = exclusion_of(item, texts_at(*setting, "exclude"), {}).whole;
+          !pattern.empty())
+        return fail("it leaves out " + item.text() + ": --exclude " + pattern);
+    }
     return last.id;
   }
 

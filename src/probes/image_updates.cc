@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/json.h"
+#include "projects/operations/stack_data.h"
 
 namespace kith {
 namespace {
@@ -71,8 +72,16 @@ Result<std::vector<ImageUse>> images_in_use(const ClusterView& view,
     else
       for (const ServiceEntry* service : project.services)
         uses.push_back(use_of_service(service->doc, view));
+    std::set<std::string> named_tags;
+    for (const ImageUse& use : uses)
+      if (is_named(use.service) && !use.project.empty())
+        named_tags.insert(ImageName::parse(use.image).tagged());
+    // Two versions of one image must not share a stack's data.
+    if (!named_tags.empty() && !stack_data(project, name, view).any) named_tags.clear();
     for (ImageUse& use : uses) {
-      if (!is_named(use.service.empty() ? use.project : use.service) && !whole) continue;
+      if (!is_named(use.service.empty() ? use.project : use.service) && !whole &&
+          !named_tags.contains(ImageName::parse(use.image).tagged()))
+        continue;
       if (!ImageName::parse(use.image).digest.empty())
         use.verdict = {UpdateState::kDigest};
       else if (use.pins.empty())

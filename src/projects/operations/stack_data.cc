@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "failover/storage_groups.h"
 #include "failover/storage_hosts.h"
 #include "projects/places.h"
 #include "projects/service_view.h"
@@ -74,9 +75,7 @@ StackData stack_data(const Project& project, const std::string& member, const Cl
         has_data = true;
         written.insert(item);
         if (hosts.shared(service, item)) out.beyond_undo = "it writes to a network share";
-        const auto copies = [&](const CopySet& one) {
-          return std::ranges::count(one.items, item) != 0;
-        };
+        const auto copies = [&](const CopySet& one) { return covers(one.items, item); };
         // Its owner has excluded what the set of a protected stack lacks.
         if (const auto at = std::ranges::find_if(view.copy_sets(), copies);
             at != view.copy_sets().end())

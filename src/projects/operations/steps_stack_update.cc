@@ -90,15 +90,18 @@ bool has_just_crashed(const TaskRecord& task, const Turn& turn) {
          task.exit_code != kLostWithHost;
 }
 
+/// The status goes on calling it a crash loop for a while.
+bool has_recovered(const ServiceDoc& doc, const ServiceHealth& health) {
+  return health.problem == ServiceProblem::kCrashLoop && !is_job(doc.spec) &&
+         health.running >= std::max<uint64_t>(1, health.desired);
+}
+
 WatchedContainer watched_service(const ServiceDoc& doc, const ServiceHealth& health,
                                  const Turn& turn) {
   WatchedContainer out{.name = doc.name, .service = doc.name, .image = image_key(doc)};
-  // The status goes on calling it a crash loop for a while after it has recovered.
-  const bool has_recovered = health.problem == ServiceProblem::kCrashLoop && !is_job(doc.spec) &&
-                             health.running >= std::max<uint64_t>(1, health.desired);
   out.runs = health.state == ServiceState::kUp || health.state >= ServiceState::kCompleted ||
-             has_recovered;
-  out.restarting = health.problem >= ServiceProblem::kUpdatePaused && !has_recovered;
+             has_recovered(doc, health);
+  out.restarting = health.problem >= ServiceProblem::kUpdatePaused && !has_recovered(doc, health);
   if (const auto& ran = turn.operation.update.pulled.replicas;
       health.state == ServiceState::kCompleted && !is_job(doc.spec) && ran.contains(doc.name) &&
       ran.at(doc.name) != 0 && doc.spec.restart.delay < kShortestPeriod)
@@ -174,7 +177,10 @@ Next advance(const FetchImages& /*step*/, Turn& turn) {
     pulled.old_images.insert(image_of_service({.service = doc.name, .image = image_key(doc)}));
     if (!is_stopped(doc.spec))
       pulled.replicas[doc.name] = health.state == ServiceState::kCompleted ? 0 : 1;
-    if (health.problem != ServiceProblem::kNone) pulled.ailing.insert(doc.name);
+    if (health.problem == ServiceProblem::kNone || has_recovered(doc, health)) continue;
+    pulled.ailing.insert(doc.name);
+    if (order.backup != UpdateOrder::Backup::kNeedless)
+      turn.operation.add_note("warning: " + doc.name + " is failing already, so it is not watched");
   }
   return judge_pull(turn);
 }
@@ -241,7 +247,8 @@ Next advance(const Roll& /*step*/, Turn& turn) {
                             (health.reason.empty() ? "" : ": " + health.reason);
     const bool is_up = health.state >= ServiceState::kStopped ||
                        (health.state == ServiceState::kUp && !is_job(service.doc.spec));
-    if (!is_up && health.problem != ServiceProblem::kUpdatePaused &&
+    const auto rollout = update_report(service, turn.view.tasks, turn.view.now.wall);
+    if (!is_up && !(rollout && rollout->state.ends_with("paused")) &&
         !turn.overdue(turn.operation.patience))
       return Wait{why};
     if (!is_up || is_old)

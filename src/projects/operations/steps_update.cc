@@ -215,7 +215,9 @@ Next advance(const TakeBackup& step, Turn& turn) {
       return Wait{};
     }
     if (order.backup == Backup::kSnapshot)
-      turn.operation.add_note("A snapshot is its way back, because " + order.lacks + ".");
+      turn.operation.add_note(
+          "A snapshot is its way back, because " + order.lacks +
+          ". Files that snapshots exclude would stay as the new version leaves them.");
     return order.stopped = true, Done{};
   }
   std::string id;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "projects/operations/drill.h"
+#include "state/storage.h"
 
 namespace kith {
 
@@ -37,7 +38,7 @@ struct UpdateOrder {
   std::string member = {};
   std::set<std::string> tags = {};               ///< of a protected host: those that have moved
   std::map<std::string, std::string> pins = {};  ///< else: by service, its new ImagePin as JSON
-  std::set<std::string> written = {};            ///< StorageItem::text of what a snapshot must have
+  std::set<StorageItem> written = {};            ///< what a snapshot must have
   Backup backup = Backup::kPoint;
   bool without_backup = false;     ///< the user has accepted that
   std::string lacks = {};          ///< why it has no better backup

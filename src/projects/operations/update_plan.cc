@@ -39,7 +39,7 @@ std::string prepare_member(const Project& host, UpdateOrder& order, const Cluste
               listed(std::vector(others.begin(), others.end())) + " writes to the same data");
   if (part->state == PartFate::State::kFirstCopy || !has_standby_up(*host.set, view))
     note_lack(order, kSnapshot, "no standby is ready to keep a restore point");
-  for (const StorageItem& item : user_items(part->items)) order.written.insert(item.text());
+  for (const StorageItem& item : user_items(part->items)) order.written.insert(item);
   order.ports = ports_of_member(host, name);
   return {};
 }
@@ -73,7 +73,7 @@ std::string prepare_stack(const Project& project, UpdateOrder& order, const Clus
   if (data.set == nullptr) note_lack(order, kSnapshot, "no standby has all of its data");
   if (data.set != nullptr && !has_standby_up(*data.set, view))
     note_lack(order, kSnapshot, "no standby is ready to keep a restore point");
-  for (const StorageItem& item : data.written) order.written.insert(item.text());
+  order.written = data.written;
   order.ports = ports_of_stack(own, view);
   return {};
 }

@@ -59,7 +59,7 @@ def a_power_cut_of_the_sender_gives_one_message_and_one_recovery(lab):
         wait_standby(target)
 
     first.power_off()
-    phone.expect(f"] {first.name} is down", f"db failed over from {first.name} to {second.name}", "Writes of the last",
+    phone.expect(f"] {first.name} is down", f"db failed over from {first.name} to {second.name}", "no commit was lost",
                  "db would not survive the next failure", f"Sent by {second.name}")
     first.power_on()
     for other in (second, third):

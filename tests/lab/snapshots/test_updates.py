@@ -446,6 +446,26 @@ def a_stack_of_docker_s_client_is_judged_by_its_tasks_and_keeps_what_it_reads(la
     assert home.page() == "version 3"
 
 
+@case(hosts=2, agents=False, patient=True, seconds=600)
+def services_that_share_a_tag_and_a_folder_are_updated_together_also_after_crashes(lab):
+    home = Stack(lab, None)
+    spec = json.loads(home.file(home.primary, "shop/compose.yaml").read_text())
+    rough = "echo >>/rows/tries; [ $$(wc -l </rows/tries) -gt 3 ] || exit 1\n"
+    spec["services"]["app"] = service(rough + PROGRAM, image=APP, ports=["8001:8001"], volumes=["data:/data", "./all/rows:/rows"])
+    spec["services"]["worker"] = service(image=APP, volumes=["./all:/all:ro"])
+    home.write("shop/compose.yaml", json.dumps(spec))
+    home.run(home.primary, "cd shop; mkdir -p all/rows; kith protect --yes")
+    home.wait_page(8001, "version 1", address=home.address)
+    home.wait_copied()
+    home.publish(2, "FAULT=crash")
+    said = home.refused(home.primary, "kith update shop_app --timeout 20")
+    assert "was undone" in said and home.page() == "version 1", said
+    home.wait_copied()
+    home.publish(3)
+    home.run(home.primary, "kith update shop_app --watch 1")
+    assert home.page() == "version 3" and home.run(home.primary, "kith exec -T shop_worker sh -c 'echo $VERSION'").strip() == "3"
+
+
 @case(hosts=2, agents=False, disk_mb=4000, seconds=600)
 def the_move_after_a_power_cut_finishes_the_update_of_a_stack(lab):
     home = Stack(lab)
