@@ -27,12 +27,26 @@ std::string cpus(int64_t nano) {
   return std::to_string(hundredths / 100) + "." + (rest.size() < 2 ? "0" : "") + rest + " CPUs";
 }
 
-std::string nodes_text(size_t count) {
-  return std::to_string(count) + (count == 1 ? " node" : " nodes");
+using HostsByReason = std::map<std::string, std::vector<std::string>>;
+
+/// `nas and nuc: drained; pi: insufficient memory`, with the commonest reason first.
+std::string reasons_text(const HostsByReason& reasons) {
+  std::vector<std::pair<std::string, std::vector<std::string>>> most(reasons.begin(),
+                                                                     reasons.end());
+  std::ranges::sort(most, [](const auto& a, const auto& b) {
+    return a.second.size() != b.second.size() ? a.second.size() > b.second.size()
+                                              : a.first < b.first;
+  });
+  std::string out;
+  for (auto& [text, hosts] : most) {
+    std::ranges::sort(hosts);
+    out += (out.empty() ? "" : "; ") + listed(hosts) + ": " + text;
+  }
+  return out;
 }
 
 /// Why a node is passed over: in full for the walk, and short, so that nodes of one reason can be
-/// counted together, for the one line.
+/// named together, for the one line.
 struct Objection {
   std::string full;
   std::string brief;
@@ -75,7 +89,7 @@ class Explainer {
   std::string wait_for_home() const;
   [[nodiscard]] std::string wait_for_volumes(const NodeView& host,
                                              const std::vector<std::string>& others) const;
-  std::string error(const std::map<std::string, size_t>& reasons) const;
+  std::string error(const HostsByReason& reasons) const;
 
   const PlacementView& view_;
   const Assignment& assignment_;
@@ -383,7 +397,7 @@ std::string Explainer::wait_for_home() const {
   return out;
 }
 
-std::string Explainer::error(const std::map<std::string, size_t>& reasons) const {
+std::string Explainer::error(const HostsByReason& reasons) const {
   if (slot_.all_refused) {
     const Refusal* refused = refusal(view_, doc_, slot_.slot, slot_.target);
     return (Subject::of(slot_.slot).is_host() ? "kith keeps trying"
@@ -393,19 +407,12 @@ std::string Explainer::error(const std::map<std::string, size_t>& reasons) const
   if (!slot_.target.none()) return "";
   if (slot_.waiting == Waiting::kHomeAway) return wait_for_home();
   if (reasons.empty()) return "no suitable node (the cluster has none)";
-  std::vector<std::pair<size_t, std::string>> most;
-  for (const auto& [text, count] : reasons) most.emplace_back(count, text);
-  std::sort(most.begin(), most.end(), [](const auto& a, const auto& b) {
-    return a.first != b.first ? a.first > b.first : a.second < b.second;
-  });
-  std::string out;
-  for (const auto& [count, text] : most)
-    out += (out.empty() ? "" : "; ") + nodes_text(count) + ": " + text;
   std::vector<const NodeView*> nodes;
   nodes.reserve(view_.nodes.size());
   for (const NodeView& node : view_.nodes) nodes.push_back(&node);
   const std::string labels = missing_labels(doc_.spec.constraints, std::move(nodes));
-  return "no suitable node (" + out + ")" + (labels.empty() ? "" : ". Add " + labels);
+  return "no suitable node (" + reasons_text(reasons) + ")" +
+         (labels.empty() ? "" : ". Add " + labels);
 }
 
 SlotExplanation Explainer::run(const Ring& ring) {
@@ -417,7 +424,7 @@ SlotExplanation Explainer::run(const Ring& ring) {
   });
   for (const Seat* seat : seats) out.seats.push_back(*seat);
 
-  std::map<std::string, size_t> reasons;
+  HostsByReason reasons;
   Walk walk;
   walk.start(ring, slot_.slot.hash());
   while (const auto met = walk.next()) {
@@ -428,7 +435,8 @@ SlotExplanation Explainer::run(const Ring& ring) {
     if (!line.target) {
       const auto reason = judge(*met);
       if (reason) line.reason = reason->full;
-      if (reason && (!is_global(doc_) || node.id == slot_.slot.node)) ++reasons[reason->brief];
+      if (reason && (!is_global(doc_) || node.id == slot_.slot.node))
+        reasons[reason->brief].push_back(name_of(node.id));
     }
     out.walk.push_back(std::move(line));
   }

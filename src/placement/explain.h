@@ -44,7 +44,7 @@ struct SlotExplanation {
   std::vector<NodeVerdict> walk;  ///< every node of the roster, in the order of the walk
   std::string verdict;            ///< one line: where it runs or should run, and why
   std::string error;              ///< empty if nothing keeps it waiting; else for the ERROR column:
-                                  ///< `no suitable node (2 nodes: constraint ...; 1 node: ...)`
+                                  ///< `no suitable node (nas and nuc: drained; pi: ...)`
   std::vector<UnmetWish> wishes;
 };
 

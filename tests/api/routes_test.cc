@@ -31,7 +31,7 @@ struct Marked : Bench {
     std::vector<TaskRecord>& tasks = cluster.raw_tasks();
     tasks.at(0).error = "PRIVATE: executable file not found";
     tasks.at(0).message = "stopping: PRIVATE";
-    tasks.at(1).error = "no suitable node (2 nodes: drained; 1 node: refused: PRIVATE)";
+    tasks.at(1).error = "no suitable node (nas and nuc: drained; pi: refused: PRIVATE)";
     tasks.at(1).message = kUnscheduledMessage;
     tasks.at(2).error = "task: non-zero exit (3)";
     tasks.at(2).exit_code = 3;
@@ -111,7 +111,8 @@ TEST_CASE("routes: every other route is refused on the public port") {
 TEST_CASE("routes: the public port still shows exit codes, placement and what conflicts") {
   Marked bench;
   const Json tasks = Json::parse(bench.ask_public("GET", "/kith/v1/tasks").body);
-  CHECK(text_of(member(tasks.at(1), "error")).starts_with("no suitable node (2 nodes: drained;"));
+  CHECK(
+      text_of(member(tasks.at(1), "error")).starts_with("no suitable node (nas and nuc: drained;"));
   CHECK(tasks.at(2).at("error") == "task: non-zero exit (3)");
   CHECK(Json::parse(bench.ask_public("GET", "/kith/v1/conflicts").body)[0]["lost"]["name"] ==
         "web");

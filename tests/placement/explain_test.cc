@@ -88,18 +88,18 @@ TEST_CASE("explain: every node is listed with its reason") {
   CHECK(reasons(explained(view, {"web", 1, {}})).at("n8") == "held down after flapping");
 }
 
-TEST_CASE("explain: the error counts nodes by reason, the most first") {
+TEST_CASE("explain: the error names the hosts by reason, the most first") {
   PlacementView view = cluster(3);
   view.services = {service("web", 1)};
   view.services[0].spec.constraints = {"node.labels.disk==ssd"};
   view.services[0].spec.reservations.memory_bytes = int64_t{1} << 40;
   view.nodes[2].labels["disk"] = "ssd";
   CHECK(explained(view, {"web", 1, {}}).error ==
-        "no suitable node (2 nodes: constraint node.labels.disk==ssd does not match; "
-        "1 node: insufficient memory)");
+        "no suitable node (n1 and n2: constraint node.labels.disk==ssd does not match; "
+        "n3: insufficient memory)");
   view.services[0].spec.constraints = {"disk is ssd"};
   CHECK(explained(view, {"web", 1, {}}).error ==
-        "no suitable node (3 nodes: constraint \"disk is ssd\": has neither == nor !=)");
+        "no suitable node (n1, n2 and n3: constraint \"disk is ssd\": has neither == nor !=)");
   view.nodes.clear();
   CHECK(explained(view, {"web", 1, {}}).error == "no suitable node (the cluster has none)");
 }
@@ -118,7 +118,7 @@ TEST_CASE("explain: a kind that a node has too few of is named, with what is ask
   CHECK(reasons(out) == std::map<std::string, std::string>{{"n1", "needs 2 gpu, 1 free"},
                                                            {"n2", "needs 1 ssd, 0 free"},
                                                            {"n3", "needs 2 gpu, 0 free"}});
-  CHECK(out.error == "no suitable node (2 nodes: insufficient gpu; 1 node: insufficient ssd)");
+  CHECK(out.error == "no suitable node (n1 and n3: insufficient gpu; n2: insufficient ssd)");
   view.nodes[1].generic["ssd"] = 1;
   out = explained(view, {"web", 1, {}});
   CHECK(out.slot.target == node_id(2));
@@ -241,7 +241,7 @@ TEST_CASE("explain: a global slot speaks of its own node only") {
   view.services[0].spec.reservations.memory_bytes = int64_t{1} << 30;
   view.nodes[1].memory_bytes = 0;
   CHECK(explained(view, {"agent", 0, node_id(2)}).error ==
-        "no suitable node (1 node: insufficient memory)");
+        "no suitable node (n2: insufficient memory)");
   CHECK(explained(view, {"agent", 0, node_id(1)}).verdict ==
         "agent." + node_id(1).docker_id() +
             " goes to n1, because a global service runs on every node");

@@ -289,9 +289,9 @@ TEST_CASE("health: a task that starts is no problem until its deadline, one that
   task.since = {kNow.ms - 3'600'000};
   CHECK(world.first().state == ServiceState::kDown);
   task.message = kUnscheduledMessage;
-  task.error = "no suitable node (3 nodes: drained)";
+  task.error = "no suitable node (ant: drained)";
   CHECK(world.first().problem == ServiceProblem::kWaiting);
-  CHECK(world.first().reason == "web.1 is pending: no suitable node (3 nodes: drained).");
+  CHECK(world.first().reason == "web.1 is pending: no suitable node (ant: drained).");
   task.error = "needs a lease";
   task.waits = true;
   CHECK(world.first().reason == "web.1 needs a lease.");
