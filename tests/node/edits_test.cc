@@ -277,6 +277,31 @@ TEST_CASE("updates: where one goes on what failed counts on, and what is stable 
   }
 }
 
+TEST_CASE("updates: no rollback returns to one that went on although every task failed") {
+  ServiceDoc doc;
+  doc.id = "aaaaaaaaaaaaaaaaaaaaaaaaa";
+  doc.name = "web";
+  doc.spec_json = R"({"UpdateConfig":{"FailureAction":"continue"},)" + spec("v2", 1).substr(1);
+  doc.previous_json = spec("v1", 1);
+  doc.generation = 2;
+  doc.rollout = {Stamp{(kStart - 5'000ULL) << 16}, {}, 0};
+  RolloutDoc record;
+  record.id = doc.rollout;
+  record.failed.add({"web", 1, {}});
+  record.ended = true;
+  LoadedState on_disk = loaded({{service_key("web"), to_json(doc)}});
+  on_disk.documents.push_back(to_document("web", record));
+  Alone alone(std::move(on_disk));
+  alone.settle();
+  const auto roll_back = [&] {
+    return alone.ask(
+        UpdateService{doc.id, index_of(alone.node->documents(), "service/web"), "", true});
+  };
+  REQUIRE(roll_back());
+  CHECK_FALSE(roll_back());
+  CHECK(alone.node->catalog().services().at("web")->spec.image == "v1");
+}
+
 TEST_CASE("updates: once one is through, the next goes back to it, and a scale begins none") {
   Updating u;
   u.update(spec("v2", 0));  // nothing to replace: it is through at once
