@@ -445,7 +445,7 @@ class StoragePlanner {
     }
     for (const StorageUnit& unit : group)
       if (const auto origin = rules.origin_of_paths(unit))
-        if (Set best = narrow({*origin}, "its files are on the deploying host"); !best.empty())
+        if (Set best = narrow({*origin}, "it mounts a path of the deploying host"); !best.empty())
           return best;
     for (const StorageUnit& unit : group)
       if (const auto origin = hosts_.find(unit.doc().storage.origin);

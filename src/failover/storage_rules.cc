@@ -728,7 +728,7 @@ void StorageRules::prefer_origin(Location& out) const {
       continue;
     out.best = {*origin};
     out.reason = out.by_data ? "the deploying host has a copy of its data"
-                             : "its files are on the deploying host";
+                             : "it mounts a path of the deploying host";
     return;
   }
 }

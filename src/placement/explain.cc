@@ -86,6 +86,7 @@ class Explainer {
   NodeUse others_on(uint32_t node) const;
   std::string name_of(const NodeId& id) const;
   std::string verdict(const SlotExplanation& so_far) const;
+  std::string choice(const SlotExplanation& so_far) const;
   std::string wait_for_home() const;
   [[nodiscard]] std::string wait_for_volumes(const NodeView& host,
                                              const std::vector<std::string>& others) const;
@@ -342,6 +343,25 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
   return slot + " goes to " + where + ", the first suitable host";
 }
 
+std::string Explainer::choice(const SlotExplanation& so_far) const {
+  if (slot_.target.none()) return {};
+  if (is_global(doc_)) return "it runs on every host that suits it";
+  if (slot_.seated) return "it runs there already";
+  if (!so_far.wishes.empty()) return so_far.wishes[0].what + ": " + so_far.wishes[0].why;
+  if (!doc_.spec.prefer.empty() || !avoided_by(view_, doc_).empty())
+    return std::string("the best host for ") +
+           (doc_.spec.prefer.empty() ? kApartLabel : kPreferLabel);
+  HostsByReason reasons;
+  for (uint32_t node = 0; node < view_.nodes.size(); ++node) {
+    const NodeView& other = view_.nodes[node];
+    if (other.id == slot_.target || counts_.contains(other.id) || other.witness ||
+        (candidates_.bar[node] == Bar::kNoEngine && !other.engine.present))
+      continue;
+    if (const auto reason = unable(node)) reasons[reason->brief].push_back(name_of(other.id));
+  }
+  return reasons.empty() ? "" : "it cannot use " + reasons_text(reasons);
+}
+
 std::string Explainer::wait_for_volumes(const NodeView& host,
                                         const std::vector<std::string>& others) const {
   std::string out = "waits for " + host.name + ", which has its anonymous volumes";
@@ -456,6 +476,7 @@ SlotExplanation Explainer::run(const Ring& ring) {
   }
   out.error = error(reasons);
   out.verdict = verdict(out);
+  out.choice = choice(out);
   return out;
 }
 

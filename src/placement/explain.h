@@ -46,6 +46,8 @@ struct SlotExplanation {
   std::string error;              ///< empty if nothing keeps it waiting; else for the ERROR column:
                                   ///< `no suitable node (nas and nuc: drained; pi: ...)`
   std::vector<UnmetWish> wishes;
+  /// For a plan: what has decided on the target, as a clause. Empty if any host would do.
+  std::string choice;
 };
 
 /// Reasons are judged against the whole assignment, less what the slot itself takes.

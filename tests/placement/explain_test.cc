@@ -104,6 +104,31 @@ TEST_CASE("explain: the error names the hosts by reason, the most first") {
   CHECK(explained(view, {"web", 1, {}}).error == "no suitable node (the cluster has none)");
 }
 
+TEST_CASE("explain: the choice of a host names what has decided it") {
+  PlacementView view = cluster(3);
+  view.services = {service("web", 1)};
+  ServiceSpec& spec = view.services[0].spec;
+  const auto choice = [&] { return explained(view, {"web", 1, {}}).choice; };
+  CHECK(choice() == "");
+  SUBCASE("a constraint") {
+    spec.constraints = {"node.hostname==n2"};
+    CHECK(choice() == "it cannot use n1 and n3: constraint node.hostname==n2 does not match");
+  }
+  SUBCASE("a reservation") {
+    spec.reservations.memory_bytes = int64_t{1} << 20;
+    view.nodes[0].memory_bytes = 1;
+    CHECK(choice() == "it cannot use n1: insufficient memory");
+  }
+  SUBCASE("its task") {
+    view.seats = {seat(view.services[0], 1, 1)};
+    CHECK(choice() == "it runs there already");
+  }
+  SUBCASE("its mode") {
+    spec.mode = ServiceMode::kGlobal;
+    CHECK(explained(view, {"web", 0, node_id(1)}).choice == "it runs on every host that suits it");
+  }
+}
+
 TEST_CASE("explain: a kind that a node has too few of is named, with what is asked and free") {
   PlacementView view = cluster(3);
   ServiceDoc web = service("web", 1);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/listed.h"
 #include "failover/draft_forecast.h"
 #include "failover/policy.h"
 #include "failover/shared_writers.h"
@@ -12,7 +13,6 @@
 #include "node/store/storage_draft.h"
 #include "node/store/storage_needs.h"
 #include "placement/explain.h"
-#include "placement/wishes.h"
 
 namespace kith {
 namespace {
@@ -126,6 +126,44 @@ Forecasts forecasts_of(const Context& ctx, const StorageDraft& draft, const Assi
       failover_input(ctx, {view, ring, placed, settled.storage(), settled.plan()}), names);
 }
 
+/// Empty if storage has not decided on the slot's host. `first`: the plan before the homes were
+/// chosen, since a later one no longer says what led to them.
+std::string storage_reason(const SlotTarget& placed, const StoragePlan& plan,
+                           const StoragePlan& first) {
+  const ServiceStorage* storage = plan.find(placed.slot.service);
+  if (storage == nullptr) return {};
+  if (const auto own = storage->slots.find(placed.slot.index); own != storage->slots.end()) {
+    const std::string& earlier = first.find(placed.slot.service)->slots.at(own->first).reason;
+    return earlier.empty() ? own->second.reason : earlier;
+  }
+  // A task stays where it runs, also if a new one would prefer another host.
+  const auto& hosts = storage->limits.hosts;
+  return hosts && std::ranges::count(*hosts, placed.target) == 0 ? "" : storage->reason;
+}
+
+/// Empty if any host will do.
+std::string slot_reason(const SlotTarget& placed, const StoragePlan& plan, const StoragePlan& first,
+                        SlotExplainer& explainer) {
+  if (std::string why = storage_reason(placed, plan, first); !why.empty()) return why;
+  if (const auto why = explainer.explain(placed.slot); why && !why->choice.empty())
+    return why->choice;
+  for (const SlotKey& other : plan.group_of(placed.slot))
+    if (other.service != placed.slot.service)
+      return "it shares storage or a namespace with " + other.service;
+  return {};
+}
+
+/// Each reason gets its hosts, unless all replicas have the same one.
+std::string reason_of_all(const std::map<std::string, std::set<std::string>>& hosts_by_reason) {
+  if (hosts_by_reason.size() == 1) return hosts_by_reason.begin()->first;
+  std::vector<std::string> parts;
+  for (const auto& [reason, hosts] : hosts_by_reason)
+    if (!reason.empty())
+      parts.push_back(listed({hosts.begin(), hosts.end()}) + " (" + reason + ")");
+  std::ranges::sort(parts);
+  return listed(parts);
+}
+
 }  // namespace
 
 Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
@@ -165,7 +203,12 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
       preview.storage_fault = wait;
     };
     const std::vector<SlotTarget>& slots = assignment.services.at(doc.name).slots;
+    std::map<std::string, std::set<std::string>> hosts_by_reason;
     for (const SlotTarget& slot : slots) {
+      // One replica speaks for its host.
+      if (!slot.target.none() && std::ranges::count(preview.hosts, slot.target) == 0)
+        hosts_by_reason[slot_reason(slot, draft.plan(), reasons, explainer)].insert(
+            ctx.catalog.name_of(slot.target));
       if (!slot.target.none()) preview.hosts.push_back(slot.target);
       if (storage != nullptr && (slot.target.none() || !storage->slots.empty()))
         wait_for_storage(storage->wait_of(slot.slot.index));
@@ -177,26 +220,17 @@ Result<std::vector<ServicePreview>> preview_services(const Context& ctx,
     const ServiceForecast& forecast = forecasts[doc.name];
     preview.survival = to_string(forecast.survival);
     if (forecast.survival > Survival::kYes) preview.after_loss = forecast.reason.text();
-    const std::string by_labels = !doc.spec.prefer.empty()         ? kPreferLabel
-                                  : !avoided_by(view, doc).empty() ? kApartLabel
-                                                                   : "";
-    if (!by_labels.empty()) preview.reason = "the best host for " + by_labels;
+    preview.reason = reason_of_all(hosts_by_reason);
     if (storage == nullptr) continue;
     if (slots.empty() && is_global(doc.spec)) wait_for_storage(storage->waits);
     wait_for_storage(dropped_options(ctx, preview, survey));
-    const std::string wished = std::exchange(preview.reason, storage->reason);
     if (const auto shared = std::ranges::find_if(
             preview.needs, [](const StorageNeed& need) { return need.data && need.slot == 0; });
         storage->own_copies && shared != preview.needs.end())
       preview.reason = "each host has its own " + shared->item.text();
-    for (const auto& [index, slot] : storage->slots) {
+    for (const auto& [index, slot] : storage->slots)
       if ((slot.tentative || adopted.contains(doc.name)) && !slot.home.none())
         homes[doc.name][index] = slot.home;
-      // Once a home is chosen, the plan no longer says what led to it.
-      const std::string& first = reasons.find(doc.name)->slots.at(index).reason;
-      if (preview.reason.empty()) preview.reason = first.empty() ? slot.reason : first;
-    }
-    if (preview.reason.empty()) preview.reason = wished;
   }
   return out;
 }

@@ -5,6 +5,7 @@ import glob
 import io
 import json
 import os
+import re
 import subprocess
 import tarfile
 
@@ -175,6 +176,35 @@ def the_stock_client_and_kith_make_the_same_of_a_file(lab):
     assert {one["Id"]: host.name for host in lab for one in containers(host, "rich")} == before, "nothing was started anew"
     first.kith_docker("stack", "rm", "rich")
     wait_for(lambda: gone(lab, "rich"), 30, "gone without a trace")
+
+
+PLACED = """
+services:
+  free: {image: "lab:1"}
+  held: {image: "lab:1", deploy: {placement: {constraints: [node.hostname==h2]}}}
+  wish: {image: "lab:1", deploy: {labels: {io.kith.prefer: node.hostname==h9}}}
+  each: {image: "lab:1", deploy: {mode: global}}
+  rows: {image: "lab:1", volumes: ["rows:/rows"], deploy: {placement: {constraints: [node.hostname==h1]}}}
+  site: {image: "lab:1", volumes: ["./site:/site"]}
+volumes: {rows: }
+"""
+
+
+@case(hosts=2, patient=True, seconds=240)
+def a_plan_gives_the_real_reason_for_each_host(lab):
+    def reasons(text, *options):
+        said = kith(lab, lab["h1"], "deploy", *options, "-f", "-", "s", folder=lab.dir, text=text).stdout
+        return {row[0]: row[2] for line in said.splitlines() if len(row := re.split(" {2,}", line)) == 4 and line.startswith("s_")}
+
+    found = reasons(PLACED)
+    assert found == {"s_free": "any host will do",
+                     "s_held": "it cannot use h1: constraint node.hostname==h2 does not match",
+                     "s_wish": "io.kith.prefer=node.hostname==h9 is not met: no host matches",
+                     "s_each": "it runs on every host that suits it",
+                     "s_rows": "it cannot use h2: constraint node.hostname==h1 does not match",
+                     "s_site": "it mounts a path of the deploying host"}, found
+    found = reasons(PLACED.replace("free: {", "free: {environment: [A=1], "), "--dry-run")
+    assert found["s_free"] == "it runs there already", found
 
 
 @case(hosts=2)
