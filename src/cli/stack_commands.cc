@@ -340,7 +340,8 @@ int diff_stack(const AgentClient& agent, const StackChoice& choice) {
                                {.prune = choice.prune,
                                 .with_registry_auth = choice.with_registry_auth,
                                 .freed_networks = project->networks(),
-                                .cached_tags = true});
+                                .cached_tags = true,
+                                .accepts_docker_specs = true});
   if (!plan) return fail_with(plan.error(), plan.error().code == ErrorCode::kInvalid), 2;
   warn(plan->warnings);
   print_plan(*plan);

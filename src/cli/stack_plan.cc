@@ -9,6 +9,7 @@
 #include "api/port_ranges.h"
 #include "base/advice.h"
 #include "base/json.h"
+#include "base/listed.h"
 #include "base/network_hints.h"
 #include "cli/named_network.h"
 #include "cli/projects/stack_data.h"
@@ -35,6 +36,34 @@ const Json& inside(const Json& object, std::initializer_list<const char*> path) 
     if (at == nullptr) return kNothing;
   }
   return *at;
+}
+
+/// `docker stack deploy` writes this member into every spec, and kith never does.
+bool is_from_docker_client(const Json& spec) {
+  return inside(spec, {"TaskTemplate", "ContainerSpec", "Privileges"}).is_object();
+}
+
+/// `spec` without the Compose defaults and hints that Docker's client has left out of `deployed`.
+Json as_docker_client_reads(Json spec, const Json& deployed) {
+  for (const char* label : {compose::kRestartLabel, "kith.depends-on", "io.kith.expose"})
+    if (inside(deployed, {"Labels", label}).is_null()) spec["Labels"].erase(label);
+  Json& task = spec["TaskTemplate"];
+  if (text(inside(task, {"LogDriver"}), "Name") == "json-file" &&
+      inside(deployed, {"TaskTemplate", "LogDriver"}).is_object() &&
+      text(inside(deployed, {"TaskTemplate", "LogDriver"}), "Name").empty())
+    task["LogDriver"].erase("Name");
+  for (Json& config : task["ContainerSpec"]["Configs"])
+    for (const Json& old : inside(deployed, {"TaskTemplate", "ContainerSpec", "Configs"}))
+      if (const std::string name = text(inside(old, {"File"}), "Name");
+          "/" + name == text(inside(config, {"File"}), "Name"))
+        config["File"]["Name"] = name;
+  const Json& mounts = inside(deployed, {"TaskTemplate", "ContainerSpec", "Mounts"});
+  for (Json& mount : task["ContainerSpec"]["Mounts"])
+    for (const Json& old : mounts)
+      if (text(old, "Target") == text(mount, "Target") && mount.contains("BindOptions") &&
+          inside(old, {"BindOptions", "CreateMountpoint"}) != true)
+        mount["BindOptions"].erase("CreateMountpoint");
+  return spec;
 }
 
 class Planner {
@@ -67,6 +96,11 @@ class Planner {
     if (auto done = check_whole(); !done) return fail(done.error());
     if (!wrong_.empty()) return fail(ErrorCode::kInvalid, wrong_);
     images_.finish(plan_);
+    if (!from_docker_.empty())
+      plan_.warnings.push_back("`docker stack deploy` has deployed " + listed(from_docker_) +
+                               " from these files. `kith deploy` would add Compose's defaults and "
+                               "start order, which can "
+                               "restart a service; `kith deploy --dry-run` shows them");
     plan_.warnings.insert(plan_.warnings.begin(), stack_.warnings.begin(), stack_.warnings.end());
     std::ranges::move(cluster_socket_hints(stack_), std::back_inserter(plan_.warnings));
     std::ranges::move(schedule_warnings(stack_), std::back_inserter(plan_.warnings));
@@ -326,7 +360,7 @@ class Planner {
       if (change.id.empty()) continue;
       const auto now = std::ranges::find_if(
           services_, [&](const Json& one) { return text(one, "ID") == change.id; });
-      change.lines = spec_diff(inside(*now, {"Spec"}), inside(answers[i], {"spec"}));
+      change.lines = differences(change.name, inside(*now, {"Spec"}), inside(answers[i], {"spec"}));
       if (change.lines.empty() && failed_for_good(change)) {
         Json& task = change.body["TaskTemplate"];
         task["ForceUpdate"] = task.value("ForceUpdate", uint64_t{0}) + 1;
@@ -336,6 +370,16 @@ class Planner {
         change.lines = {"its paused update is tried again"};
       change.kind = change.lines.empty() ? ChangeKind::kKeep : ChangeKind::kUpdate;
     }
+    return {};
+  }
+
+  std::vector<std::string> differences(const std::string& service, const Json& deployed,
+                                       const Json& spec) {
+    std::vector<std::string> lines = spec_diff(deployed, spec);
+    if (lines.empty() || !options_.accepts_docker_specs || !is_from_docker_client(deployed) ||
+        !spec_diff(deployed, as_docker_client_reads(spec, deployed)).empty())
+      return lines;
+    from_docker_.push_back(service);
     return {};
   }
 
@@ -433,7 +477,8 @@ class Planner {
   std::map<std::string, std::string> ids_;  ///< `secret/shop_word`
   static constexpr size_t kNowhere = std::string::npos;
   Json checks_ = Json::array();
-  std::vector<size_t> places_;  ///< of each of those in the plan's changes
+  std::vector<size_t> places_;            ///< of each of those in the plan's changes
+  std::vector<std::string> from_docker_;  ///< see PlanOptions::accepts_docker_specs
   std::string wrong_;
   StackPlan plan_;
 };

@@ -49,6 +49,8 @@ struct PlanOptions {
   bool with_registry_auth = false;
   std::set<std::string> freed_networks = {};  ///< this host's bridges that will be gone by then
   bool cached_tags = false;  ///< Docker Hub is not asked about a tag that it was asked about lately
+  /// A service of `docker stack deploy` is kept if it lacks only what kith adds to the same file.
+  bool accepts_docker_specs = false;
   std::string protection = {};  ///< the setting that the stack will have by then, as JSON
 };
 

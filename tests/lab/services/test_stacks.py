@@ -8,6 +8,7 @@ import os
 import re
 import subprocess
 import tarfile
+from pathlib import Path
 
 from cases import case, secrets_in_memory, views_agree
 from lab import image_tar, wait_for
@@ -176,6 +177,66 @@ def the_stock_client_and_kith_make_the_same_of_a_file(lab):
     assert {one["Id"]: host.name for host in lab for one in containers(host, "rich")} == before, "nothing was started anew"
     first.kith_docker("stack", "rm", "rich")
     wait_for(lambda: gone(lab, "rich"), 30, "gone without a trace")
+
+
+ORDINARY = """
+version: "3.8"
+services:
+  web:
+    image: lab:1
+    command: /lab/term --title "a shop"
+    depends_on: [db, cache]
+    environment: [MODE=live, EMPTY=]
+    ports: ["8080:80", "5353:53/udp"]
+    extra_hosts: ["zeta:10.0.0.2", "alpha:10.0.0.1"]
+    dns: 10.0.0.53
+    volumes: ["./site:/site:ro", "/tmp:/host"]
+    networks: {default: {aliases: [www]}, back: }
+    healthcheck: {test: "true", interval: 1s}
+    logging: {options: {max-size: 1m}}
+    secrets: [word]
+    configs: [motd]
+    deploy: {replicas: 1, update_config: {order: start-first}}
+  db:
+    image: lab:1
+    restart: unless-stopped
+    expose: ["5432"]
+    networks: [back]
+    volumes: ["rows:/rows", "/scratch"]
+  cache:
+    image: lab:1
+networks: {back: {driver: overlay, attachable: true}}
+volumes: {rows: }
+secrets: {word: {file: ./word.txt}}
+configs: {motd: {file: ./word.txt}}
+"""
+
+
+@case(hosts=1, patient=True, seconds=240)
+def diff_finds_no_change_in_an_ordinary_stack_of_the_stock_client(lab):
+    host, = lab
+    folder = Path(lab.dir, "shop")
+    (folder / "site").mkdir(parents=True)
+    (folder / "word.txt").write_text("sesame")
+    file = folder / "compose.yaml"
+
+    def diff(text):
+        file.write_text(text)
+        return kith(lab, host, "diff", "shop", folder=str(folder), check=False)
+
+    file.write_text(ORDINARY)
+    host.kith_docker("stack", "deploy", "-c", str(file), "shop")
+    wait_for(lambda: set(services(host, "shop").values()) == {(1, 1)}, 90, "it runs", every=0.5)
+    same = diff(ORDINARY)
+    assert same.returncode == 0 and not same.stdout and "kith deploy --dry-run" in same.stderr, same
+    edited = diff(ORDINARY.replace("MODE=live", "MODE=test"))
+    assert edited.returncode == 1 and re.findall("^~ service (.*)", edited.stdout, re.M) == ["shop_web"], edited
+
+    # Once kith has deployed it, the start order counts too.
+    file.write_text(ORDINARY)
+    kith(lab, host, "deploy", "shop", folder=str(folder))
+    same = diff(ORDINARY.replace("[db, cache]", "[db]"))
+    assert same.returncode == 1 and "kith.depends-on" in same.stdout, same
 
 
 PLACED = """
