@@ -11,6 +11,7 @@
 #include "base/time_text.h"
 #include "cli/host_view.h"
 #include "cli/projects/deployed_project.h"
+#include "cli/projects/host_commands.h"
 #include "cli/report.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
@@ -148,9 +149,11 @@ int list_containers(const AgentClient& agent, const StackChoice& stack, bool all
   if (!containers) return containers.error();
   auto hosts = ask_protected_hosts(agent, true);
   if (!hosts) return fail_with(hosts.error());
-  if (const ProtectedHost* found = host_with(*hosts, stack.name)) {
+  const std::string meant =
+      stack.name.empty() || hosts->empty() ? stack.name : project_meant(agent, stack.name);
+  if (const ProtectedHost* found = host_with(*hosts, meant)) {
     ProtectedHost host = *found;
-    if (host.name != stack.name)
+    if (host.name != meant)
       std::erase_if(host.projects, [&](const auto& one) { return one.name != stack.name; });
     if (format == Format::kJson) return report_json(to_json(host));
     *hosts = {std::move(host)};

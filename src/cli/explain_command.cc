@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/listed.h"
 #include "cli/host_view.h"
+#include "cli/projects/host_commands.h"
 #include "cli/report.h"
 #include "cli/terminal.h"
 #include "io/http.h"
@@ -144,7 +145,7 @@ int explain_service(const AgentClient& agent, const std::string& name, Format fo
   const auto inspected = ask_json(agent, "/services/" + percent_encode(name));
   if (!inspected) {
     const auto hosts = ask_protected_hosts(agent).value_or(std::vector<ProtectedHost>{});
-    for (const std::string& meant : {name, unit_name_of(name)})
+    for (const std::string& meant : {name, unit_of_host(agent, name)})
       if (const ProtectedHost* host = host_with(hosts, meant))
         return explain_host(*host, meant, format);
     return fail_with(inspected.error().message +

@@ -83,6 +83,7 @@ Json unit_json(const Project& host, const ClusterView& view) {
   for (const auto& [name, project] : host.unit->projects) names.push_back(name);
   return {{"name", host.name},
           {"projects", std::move(names)},
+          {"home", host.setting.value_or(Protection{}).home},
           {"primary", view.name_of(host.set->owner())},
           {"serving", host.set->phase == CopySet::Phase::kServing},
           {"address", host.setting.value_or(Protection{}).address},

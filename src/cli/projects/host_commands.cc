@@ -296,8 +296,18 @@ Subject project_subject(const AgentClient& agent, const std::string& project) {
   return Subject::of_project(project, std::any_of(hosts.begin(), hosts.end(), is_it));
 }
 
+std::string unit_of_host(const AgentClient& agent, const std::string& host) {
+  const std::string own = unit_name_of(host);
+  std::vector<std::string> guests;
+  for (const Json& one : host.empty() ? Json() : protected_hosts(agent)) {
+    if (text_at(one, "name") == own) return own;
+    if (unit_name_of(text_at(one, "home")) == own) guests.push_back(text_at(one, "name"));
+  }
+  return guests.size() == 1 ? guests.front() : own;
+}
+
 std::string project_meant(const AgentClient& agent, const std::string& name) {
-  const std::string unit = unit_name_of(name);
+  const std::string unit = unit_of_host(agent, name);
   const bool means_host = project_subject(agent, unit).is_host() &&
                           unit_or_project(agent, name) == name &&
                           project_services(agent, name).value_or(Json()).empty();
@@ -309,7 +319,11 @@ std::string slot_called(const AgentClient& agent, const std::string& name) {
     if (const std::string unit = text_at(host, "name");
         unit == name || Subject::of_unit(unit).name == name)
       return HostUnit{unit}.service() + ".1";
-  return name;
+  // A service keeps its name when a host that is called so too becomes a home.
+  const std::string unit = unit_of_host(agent, name);
+  const bool means_host =
+      unit != unit_name_of(name) && !ask_json(agent, "/services/" + percent_encode(name));
+  return means_host ? HostUnit{unit}.service() + ".1" : name;
 }
 
 Result<std::string> running_project(const AgentClient& agent, const StackChoice& choice) {
@@ -417,6 +431,11 @@ Result<Json> chosen_host(const AgentClient& agent, const StackChoice& choice) {
     if (choice.name.empty() || has_project(host, choice.name) ||
         text_at(host, "name") == unit_name_of(choice.name))
       fitting.push_back(host);
+  if (fitting.empty())
+    std::ranges::copy_if(*hosts, std::back_inserter(fitting),
+                         [unit = unit_of_host(agent, choice.name)](const Json& host) {
+                           return text_at(host, "name") == unit;
+                         });
   if (fitting.size() == 1) return fitting.front();
   if (fitting.empty())
     return fail(ErrorCode::kNotFound,

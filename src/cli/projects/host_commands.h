@@ -33,6 +33,10 @@ struct AwaitedProjects {
 /// The keys of `stays` in the preview of a move or of a start alone.
 [[nodiscard]] std::set<std::string> staying_projects(const Json& preview);
 [[nodiscard]] Subject project_subject(const AgentClient& agent, const std::string& project);
+/// A unit keeps the name of the host where it began, and messages use that. So this is the host's
+/// own unit, or else the only one whose home it has become. Without either, it is the name that
+/// its own would have.
+[[nodiscard]] std::string unit_of_host(const AgentClient& agent, const std::string& host);
 /// For a name that the user has typed: the unit of the protected host that is called so, unless a
 /// project is too. Otherwise the name itself.
 [[nodiscard]] std::string project_meant(const AgentClient& agent, const std::string& name);

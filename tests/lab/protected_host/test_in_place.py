@@ -707,3 +707,20 @@ def the_projects_go_home_by_themselves(lab):
     assert time.monotonic() - booted >= 300 and not running(nuc)
     home.wait_page(8001, "written on the standby")
     home.wait_protected(nas)
+
+
+@case(**HOME, hosts=2, patient=True)
+def commands_take_the_name_of_a_new_home_and_of_the_old_one(lab):
+    home = Homelab(lab)
+    nas, nuc = home.primary, home.standby
+    home.up("wiki", {"app": site(8001)})
+    home.protect()
+    assert "not found" in home.refused(nuc, f"kith explain {nuc.name}")
+    home.run(nas, f"kith move --all --home {nuc.name} --yes")
+    for name in (nuc.name, nas.name):
+        assert f"1 of {nuc.name}" in home.run(nuc, f"kith explain {name}")
+        assert "wiki-app-1" in home.run(nuc, f"kith ps -p {name}")
+        home.run(nuc, f"kith logs -p {name} && kith operation {name}")
+    home.wait_protected(nuc)
+    home.run(nuc, f"kith move --all -p {nuc.name} {nas.name}")
+    assert running(nas) == {"wiki-app-1"}
