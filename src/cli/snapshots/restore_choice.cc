@@ -43,7 +43,7 @@ Result<std::string> SnapshotCatalog::name_project(const std::string& project) {
 
 std::string SnapshotCatalog::name_by_restore(const std::string& project) {
   // The host's name means its last restore, if that was of all its projects.
-  const std::string unit = unit_name_of(typed_);
+  const std::string unit = unit_of_host(client.agent, typed_);
   if (client.units.contains(unit) &&
       text_at(field(state, {"restores", unit.c_str()}), "member").empty() &&
       (project == unit || (project == typed_ && !field(state, {"restores"}).contains(project) &&
@@ -90,7 +90,7 @@ Result<std::string> SnapshotCatalog::name_by_snapshots(const std::string& projec
       last_with_member_ = text_at(*one, "id");
       return name;
     }
-  const std::string unit = unit_name_of(typed_);
+  const std::string unit = unit_of_host(client.agent, typed_);
   return project == typed_ && client.units.contains(unit) ? unit : project;
 }
 

@@ -200,7 +200,8 @@ Result<Json> choose_by_time(SnapshotCatalog& catalog, std::string& project, Wall
 }
 
 bool print_point_ranges(const AgentClient& agent, const std::string& project) {
-  const std::string unit = project.empty() ? project : unit_or_project(agent, project);
+  const std::string unit =
+      project.empty() ? project : unit_or_project(agent, project_meant(agent, project));
   const auto answer = ask_json(agent, "/kith/v1/points?project=" + percent_encode(unit));
   if (!answer) return false;
   Table table({"PROJECT", "RESTORE POINTS", "OLDEST", "NEWEST", "KEPT ON"});

@@ -251,7 +251,7 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
   // The name of a protected host, which this cluster may no longer have.
   if (list && list->empty() && !project.empty() &&
       project_services(agent, project).value_or(Json()).empty())
-    if (auto of_host = ask(unit_name_of(project));
+    if (auto of_host = ask(unit_of_host(agent, project));
         of_host && !of_host->empty() && snapshot_subject(of_host->back()).is_host())
       list = std::move(of_host);
   if (!list) return fail_with(list.error());
