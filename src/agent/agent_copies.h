@@ -37,6 +37,9 @@ class AgentCopies final : public ClusterCopies {
   void start_alone(const SlotKey& slot, std::function<void(Status)> done) override;
   void discard(std::vector<StorageItem> items, const std::string& kept,
                std::function<void(Status)> done) override;
+  void vacate(const StorageItem& item, std::function<void(Status)> done) override {
+    link_.run_job({.kind = CopyJob::Kind::kVacate, .items = {item}}, std::move(done));
+  }
   [[nodiscard]] uint64_t verify(const StorageItem& item) override { return link_.verify(item); }
   [[nodiscard]] bool verifies(const StorageItem& item, uint64_t number) const override {
     return link_.verifies(item, number);

@@ -64,6 +64,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith volume prune",
        "kith volume prune --dry-run\nkith volume prune\nkith volume prune shop_db@1a2b3c4d"},
       {"kith volume rm", "kith volume rm shop_db\nkith volume rm --node pi shop_db"},
+      {"kith volume set-aside", "kith volume set-aside --node nuc shop_db"},
       {"kith key", "kith key rotate"},
       {"kith key add", "kith key add"},
       {"kith key ls", "kith key ls"},

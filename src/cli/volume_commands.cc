@@ -11,6 +11,7 @@
 #include "base/escape.h"
 #include "base/json.h"
 #include "base/listed.h"
+#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "base/suggest.h"
 #include "base/time_text.h"
@@ -267,6 +268,26 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
   }
   await_unlisted(agent, removed);
   return status;
+}
+
+int set_volume_aside(const AgentClient& agent, const std::string& given, const std::string& node) {
+  const std::string host = node.empty() ? "this host" : node;
+  const auto answer =
+      agent.ask("POST",
+                "/kith/v1/volumes/set-aside?name=" + percent_encode(full_volume_name(given)) +
+                    (node.empty() ? "" : "&node=" + percent_encode(node)),
+                {}, AgentClient::kForEver);
+  if (!answer)
+    return fail_with(
+        "nothing was set aside on " + host + ": " +
+        (unknown_route(answer.error()) ? "that needs kith 0.7.0 there" : answer.error().message));
+  const std::string kept = text_at(Json::parse(*answer, nullptr, false), "kept");
+  print("The files on " + host + " are kept data now. " +
+        (kept.empty() ? "`kith volume prune --dry-run` lists them.\n"
+                      : "`kith volume export " + shell_word(kept) +
+                            "` there reads them, and `kith volume prune " + shell_word(kept) +
+                            "` deletes them.\n"));
+  return 0;
 }
 
 int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names) {

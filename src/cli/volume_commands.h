@@ -28,6 +28,8 @@ int remove_volumes(const AgentClient& agent, const std::vector<std::string>& nam
 /// `names`: the kept data to remove although it may exist nowhere else.
 int prune_volumes(const AgentClient& agent, const std::vector<std::string>& names, bool dry_run,
                   bool yes);
+/// `node`: the standby; empty: this host.
+int set_volume_aside(const AgentClient& agent, const std::string& given, const std::string& node);
 int verify_volumes(const AgentClient& agent, const std::vector<std::string>& names);
 int export_volume(const AgentClient& agent, const std::string& given);
 int import_volume(const AgentClient& agent, const std::string& given);

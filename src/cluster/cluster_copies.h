@@ -38,6 +38,8 @@ class ClusterCopies {
   /// Deletes this host's standby copies of the items, or else its kept copy with that id.
   virtual void discard(std::vector<StorageItem> items, const std::string& kept,
                        std::function<void(Status)> done) = 0;
+  /// Turns the IgnoredData of the item on this host into kept data.
+  virtual void vacate(const StorageItem& item, std::function<void(Status)> done) = 0;
   /// See CopierLink::verify.
   [[nodiscard]] virtual uint64_t verify(const StorageItem& item) = 0;
   /// Whether the copier has been asked for that verification since it started.

@@ -15,6 +15,7 @@
 #include "copier/tree/files.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
+#include "state/data_jobs.h"
 #include "state/host_paths.h"
 #include "state/in_place.h"
 
@@ -294,6 +295,38 @@ void Places::remove_marker(const StorageItem& item) const {
   if (!is_volume(item) && !path.empty()) rmdir(shelter_of(path).c_str());
 }
 
+Status Places::keep_displaced(const StorageItem& item, const std::string& path,
+                              const std::string& id) {
+  // Its owner could reach it before, and should find it again.
+  KeptCopy kept = new_kept(item, path, id);
+  if (!is_volume(item)) kept.path = path + kKeptSuffix + kept.id;
+  return keep(kept, path);
+}
+
+Status Places::vacate(const StorageItem& item) {
+  const auto copy = ledger_.find(item);
+  if (!copy || copy->role != CopyRole::kStandby || !copy->whole() || is_rest(item) ||
+      locate(item, *copy) != standby(item, *copy))
+    return fail("kith has no complete standby copy of " + item.text() +
+                " there. `kith volume ls` shows its copies");
+  if (Status same = check_same_place(item, *copy); !same) return same;
+  const std::string path = is_volume(item) ? marker_path(item) : copy->path;
+  if (is_standby_marker(path) || !has_entries(path) || holds_only_standbys(path))
+    return fail("no other files lie in the place of " + item.text() + " there");
+  for (const auto& [other, theirs] : ledger_.state().copies)
+    if (other != item && path_within(theirs.path, path))
+      return fail(path + " holds the copy of " + other.text() +
+                  " there. Move the other files out of it yourself");
+  if (Status fits = check_replaceable(item, path); !fits) return fits;
+  if (Status unused = check_unused(item, path, Readers::kRefuse); !unused) return unused;
+  // With this prefix no agent warns of it, since the user has chosen it.
+  if (Status kept = keep_displaced(item, path, std::string(kReplacedCopyPrefix) + random_id());
+      !kept)
+    return kept;
+  drop_volume(item, path);
+  return {};
+}
+
 Status Places::install(const StorageItem& item) {
   Copy copy = *ledger_.find(item);
   const std::string from = locate(item, copy);
@@ -311,12 +344,8 @@ Status Places::install(const StorageItem& item) {
         !noted)
       return noted;
   }
-  if (has_entries(copy.path)) {
-    // Its owner could reach it before, and should find it again.
-    KeptCopy kept = new_kept(item, copy.path, random_id());
-    if (!is_volume(item)) kept.path = copy.path + kKeptSuffix + kept.id;
-    if (Status cleared = keep(kept, copy.path); !cleared) return cleared;
-  }
+  if (has_entries(copy.path))
+    if (Status cleared = keep_displaced(item, copy.path, random_id()); !cleared) return cleared;
   remove_standby_marker(copy.path);
   if (copy.file) rmdir(copy.path.c_str());  // Docker makes a folder for a source that is missing
   if (Status moved = move_folder(copy.file ? from + "/" + kSingleName : from, copy.path); !moved)

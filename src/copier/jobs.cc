@@ -449,6 +449,20 @@ Status probe(CopyHost& host, const CopyJob& job, Failed& failed) {
   return docker.error().code == ErrorCode::kTooLarge ? fail(docker.error().message) : docker;
 }
 
+Status vacate_places(CopyHost& host, const Items& items) {
+  for (const StorageItem& item : items) {
+    // Either keeps a promotion out. The first lets the rounds go on.
+    ItemLocks::Hold hold = host.locks.pin(item);
+    if (!hold) hold = host.locks.hold({item}, nullptr);
+    if (Status settled = host.ledger.check_settled(item); !settled) return settled;
+    if (Status vacated = host.places.vacate(item); !vacated) return vacated;
+    hold.reset();
+    restore_marker(host, item);
+  }
+  (void)host.rehearsal.run(items, read_now().mono);  // this ends the warning at once
+  return {};
+}
+
 Result<bool> has_own_writes(CopyHost& host, const CopyJob& job) {
   for (size_t i = 0; i < std::min(job.items.size(), job.winner.size()); ++i) {
     if (std::ranges::count(job.at_own_path, job.items[i]) != 0) continue;
@@ -527,6 +541,7 @@ Status run_step(CopyHost& host, const CopyJob& job) {
     case kPromote:
     case kProbe:
     case kCompare:
+    case kVacate:
       break;
   }
   return {};
@@ -621,13 +636,15 @@ DataJobEnd answer_data_job(CopyHost& host, const DataJob& job) {
 CopyJobEnd answer_job(CopyHost& host, const CopyJob& job) {
   CopyJobEnd end{job.id, {}};
   Status done;
-  // These two take no lock, because that would end a link.
+  // These three do not hold the items, because that would end a link.
   if (job.kind == CopyJob::Kind::kProbe) {
     done = probe(host, job, end.failed);
   } else if (job.kind == CopyJob::Kind::kCompare) {
     const auto differs = has_own_writes(host, job);
     end.differs = differs.value_or(false);
     if (!differs) done = fail(differs.error());
+  } else if (job.kind == CopyJob::Kind::kVacate) {
+    done = vacate_places(host, job.items);
   } else {
     done = run_job(host, job, end.failed);
     for (const StorageItem& item : job.items) drop_manifests(host, item);

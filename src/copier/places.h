@@ -90,6 +90,8 @@ class Places {
 
   /// Renames a primary to where containers find it. What is there is set aside.
   [[nodiscard]] Status install(const StorageItem& item);
+  /// Sets aside what lies where containers would find a standby's item. The copy is not touched.
+  [[nodiscard]] Status vacate(const StorageItem& item);
   /// Renames a standby out of the containers' reach.
   [[nodiscard]] Status withdraw(const StorageItem& item);
   enum class Why : uint8_t {
@@ -122,6 +124,9 @@ class Places {
 
  private:
   [[nodiscard]] Status keep(KeptCopy kept, const std::string& from);
+  /// Of what is at `path`, where containers find the item.
+  [[nodiscard]] Status keep_displaced(const StorageItem& item, const std::string& path,
+                                      const std::string& id);
   /// Sets aside what is at `path`, if anything.
   [[nodiscard]] Status clear(const StorageItem& item, const Copy& copy, const std::string& path);
   void drop_volume(const StorageItem& item, const std::string& mountpoint) const;

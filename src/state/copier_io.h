@@ -101,6 +101,7 @@ struct CopyJob {
     kProbe,     ///< fail unless the copies are there, on disks that take writes
     kCompare,   ///< say whether kRetire would set one aside; changes nothing
     kSetAside,  ///< the owner has deleted these on another host
+    kVacate,    ///< turn the IgnoredData in the places of these standby copies into kept data
   };
   uint64_t id = 0;
   Kind kind = Kind::kResume;

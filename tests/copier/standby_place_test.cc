@@ -130,6 +130,24 @@ TEST_CASE_FIXTURE(Standby, "standby: a passed rehearsal expires") {
   CHECK(rehearse().find("ledger.json was deleted") != std::string::npos);
 }
 
+TEST_CASE_FIXTURE(Standby, "standby: files in its place are set aside on request, and only those") {
+  if (!start()) return;
+  const auto refuses = [&](const std::string& why) {
+    return ask(CopyJob::Kind::kVacate).error.find(why) != std::string::npos;
+  };
+  CHECK(refuses("no other files"));
+  fs::remove(item.name);
+  put_file(item.name + "/rows", "a leftover");
+  CHECK(rehearse() == "");
+  CHECK(ask(CopyJob::Kind::kVacate).error == "");
+  CHECK(copier.rehearsal.ignored().empty());
+  CHECK(read_file(host.kept().at(0).path + "/rows").value() == "a leftover");
+  CHECK(ask(CopyJob::Kind::kPromote).error == "");
+  CHECK(refuses("no complete standby copy"));
+  CHECK(read_file(item.name + "/rows").value() == "years");
+  CHECK(host.kept().size() == 1);
+}
+
 TEST_CASE_FIXTURE(Standby, "standby: files in its place are reported, and kept by a promotion") {
   if (!start()) return;
   CHECK(rehearse() == "");

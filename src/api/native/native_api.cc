@@ -513,6 +513,10 @@ void NativeApi::prune_volumes(const Call& call) {
   storage_.prune(call.exchange);
 }
 
+void NativeApi::set_volume_aside(const Call& call) {
+  storage_.set_aside(call.exchange, query_of(call.exchange, "name"));
+}
+
 void NativeApi::leave(const Call& call) {
   const ExchangePtr& exchange = call.exchange;
   const bool keep = docker_bool(query_of(exchange, "keep_running"));

@@ -166,6 +166,7 @@ class NativeApi {
   void list_volumes(const Call& call);
   void remove_volume(const Call& call);
   void prune_volumes(const Call& call);
+  void set_volume_aside(const Call& call);
 
   /// Whether the query names another node, which then answers.
   [[nodiscard]] bool forwarded(const Call& call);

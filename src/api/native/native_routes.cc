@@ -104,6 +104,7 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"GET", "/kith/v1/volumes", kAdmin}, &NativeApi::list_volumes},
       {{"DELETE", "/kith/v1/volumes", kAdmin}, &NativeApi::remove_volume},
       {{"POST", "/kith/v1/volumes/prune", kAdmin}, &NativeApi::prune_volumes},
+      {{"POST", "/kith/v1/volumes/set-aside", kAdmin}, &NativeApi::set_volume_aside},
       {{"GET", "/kith/v1/projects/files", kAdmin}, &NativeApi::project_files},
       {{"POST", "/kith/v1/projects/files", kAdmin}, &NativeApi::project_files},
       {{"POST", "/kith/v1/projects/files/check", kAdmin}, &NativeApi::project_files},

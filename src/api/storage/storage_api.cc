@@ -385,6 +385,21 @@ void StorageApi::delete_copy(const VolumeCopy& copy, std::function<void(Answer<v
       });
 }
 
+void StorageApi::set_aside(const ExchangePtr& exchange, const std::string& name) {
+  if (name.empty()) return exchange->send_error(400, "name: say which volume or folder");
+  if (pass_on(exchange) || !admit(exchange)) return;
+  ClusterCopies& copies = cluster_.storage()->copies();
+  const StorageItem item = item_named(name);
+  copies.vacate(item, [exchange, &copies, item](const Status& done) {
+    if (!done) return exchange->send_error(409, done.error().message);
+    const KeptCopy* newest = nullptr;
+    for (const KeptCopy& kept : copies.copier().kept)
+      if (kept.item == item && (newest == nullptr || kept.since.ms >= newest->since.ms))
+        newest = &kept;
+    exchange->send_json(200, dump({{"kept", newest == nullptr ? "" : newest->name()}}));
+  });
+}
+
 struct StorageApi::Pruning {
   ExchangePtr exchange;
   std::vector<PruneVerdict> verdicts;

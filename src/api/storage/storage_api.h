@@ -39,6 +39,8 @@ class StorageApi {
   /// `node`: a name or id; empty if there is only one copy.
   void remove(const ExchangePtr& exchange, const std::string& name, const std::string& node,
               bool force);
+  /// See ClusterCopies::vacate.
+  void set_aside(const ExchangePtr& exchange, const std::string& name);
   /// Lists the kept data of all hosts, or removes some of this host's: see PruneRequest.
   void prune(const ExchangePtr& exchange);
 

@@ -86,7 +86,7 @@ def files_that_the_owner_deletes_or_unpacks_are_reported_with_working_commands(l
         run(second, re.findall("`([^`]+)`", said)[choice], limit=150)
         assert run(second, "kith exec app cat /data/rows", shop).strip() == served
         wait_for(lambda: not warning(first, "does not use the files"), 30, "the warning ends", every=0.5)
-    assert run(second, "cat data.*.unused/rows data.*.replaced/rows", shop).split() == ["backup", "live"]
+    assert run(second, "cat data.kith-kept-*/rows data.*.replaced/rows", shop).split() == ["backup", "live"]
 
 
 @case(hosts=2, patient=True, seconds=400)

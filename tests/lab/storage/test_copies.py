@@ -6,6 +6,7 @@ import re
 import time
 from pathlib import Path
 
+import suggestions
 from cases import case, down
 from copies import (COPIES, LABELS, copier_pid, copies_folder, kept, metric, on_host, rows, unfenced, volume_path, wait_commits_copied,
                     wait_standby, warnings)
@@ -333,3 +334,30 @@ def paths_beyond_the_kernels_limit_are_exported_and_imported(lab):
     before, after = (on_host(host, listing, str(volume_path(host, name))) for name in ("deep", "again"))
     assert after.returncode == 0 and after.stdout == before.stdout, (before, after)
     assert os.getxattr(volume_path(host, "again") / "z59", "user.depth") == b"59"
+
+
+@case(hosts=2, agents=False, patient=True, seconds=300)
+def a_leftover_volume_on_the_standby_is_set_aside_with_one_command(lab):
+    primary, standby = lab
+    for host in lab:
+        host.docker("run", "--rm", "-v", "data:/data", lab.image, "sh", "-c", f"echo {host.name} > /data/rows")
+    lab.start_agents(timeout=60)
+    primary.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "db", "--constraint", "node.hostname==h1",
+                        "--mount", "src=data,dst=/data", lab.image)
+    lab.wait_running("db", 1, 120)
+    primary.kith_docker("service", "update", "-d", "--constraint-rm", "node.hostname==h1", "--label-add", "io.kith.volume-copies=2", "db")
+    wait_standby(primary, "data")
+    wait_for(lambda: "does not use the files" in warnings(primary), 60, "status warns", every=0.5)
+    said = warnings(primary)
+    assert "mv " not in said, said
+
+    assert "no complete standby copy" in primary.cli("volume", "set-aside", "data", check=False).stderr
+    standby.docker("run", "-d", "--name", "reader", "-v", "data:/data:ro", lab.image, "/lab/term")
+    assert "docker stop reader" in primary.cli("volume", "set-aside", "--node", "h2", "data", check=False).stderr
+    standby.docker("rm", "-f", "reader")
+
+    done = suggestions.follow(primary, said, "kith volume set-aside")
+    wait_for(lambda: not warnings(primary), 30, "no warning is left", every=0.5)
+    assert suggestions.run(standby, suggestions.find(done, "kith volume export") + " | tar -xO").strip() == "h2"
+    suggestions.run(primary, "kith move db.1 h2")
+    assert suggestions.run(standby, "kith volume export data | tar -xO").strip() == "h1"
