@@ -962,6 +962,11 @@ class CommandLine {
     prune->add_option("NAME", o.names, "Remove this kept data too, even if it is the only copy");
     prune->add_flag("--dry-run", o.dry_run, "Only list it");
     prune->add_flag("-y,--yes", o.yes, "Do not ask");
+    CLI::App* aside =
+        add(volume, "set-aside", "Turn a standby's leftover volume or folder into kept data",
+            [&o] { return set_volume_aside(o.agent(), o.slot, o.node); });
+    aside->add_option("VOLUME", o.slot, "A name, or the path of a folder")->required();
+    aside->add_option("--node", o.node, "The standby (default: this host)");
     add(volume, "verify", "Compare the standby copies of volumes with their primary",
         [&o] { return verify_volumes(o.agent(), o.names); })
         ->add_option("VOLUME", o.names, "Names, or paths of folders")
