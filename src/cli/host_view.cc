@@ -22,8 +22,14 @@ std::string own_note(const ProtectedProject& project) {
   for (const HostFinding& one : project.findings) add_sentence(out, one.text);
   if (out.empty() && !project.behind.empty()) out = "Not protected. " + project.behind;
   add_sentence(out, project.backlog);
-  if (!project.stopped.empty() && project.state != "stopped" && project.state != "starting")
-    add_sentence(out, "Not running: " + listed(project.stopped));
+  std::vector<std::string> stopped = project.stopped;
+  for (const ProtectedContainer& one : project.containers) {
+    if (one.failure.empty()) continue;
+    std::erase(stopped, one.name);
+    if (!project.behind.empty()) add_sentence(out, "container " + one.name + " " + one.failure);
+  }
+  if (!stopped.empty() && project.state != "stopped" && project.state != "starting")
+    add_sentence(out, "Not running: " + listed(stopped));
   return out;
 }
 
@@ -35,6 +41,15 @@ Result<std::vector<ProtectedHost>> ask_protected_hosts(const AgentClient& agent,
       agent, with_containers ? "/kith/v1/hosts/projects?containers=1" : "/kith/v1/hosts/projects");
   if (!answer && !unknown_route(answer.error())) return fail(answer.error());
   return protected_hosts_from(answer.value_or(Json()));
+}
+
+Result<std::vector<ProtectedHost>> ask_host_states(const AgentClient& agent) {
+  auto hosts = ask_protected_hosts(agent);
+  const auto lacks_one = [](const ProtectedHost& host) {
+    return std::ranges::count(host.projects, "", &ProtectedProject::state) != 0;
+  };
+  if (!hosts || std::ranges::none_of(*hosts, lacks_one)) return hosts;
+  return ask_protected_hosts(agent, true).value_or(*hosts);
 }
 
 const ProtectedHost* host_with(std::span<const ProtectedHost> hosts, const std::string& name) {
@@ -82,7 +97,8 @@ std::string host_summary(const ProtectedHost& host) {
   size_t projects = 0;
   size_t containers = 0;
   for (const ProtectedProject& project : host.projects) {
-    if (project.behind.empty()) ++projects;
+    if (!project.behind.empty()) continue;
+    ++projects;
     containers += project.containers.size();
   }
   std::string out =

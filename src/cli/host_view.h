@@ -15,6 +15,8 @@ namespace kith {
 /// An agent before 0.5.0 gives none. Its protected hosts are shown as other projects are.
 [[nodiscard]] Result<std::vector<ProtectedHost>> ask_protected_hosts(const AgentClient& agent,
                                                                      bool with_containers = false);
+/// With the containers only if the state of a project depends on them.
+[[nodiscard]] Result<std::vector<ProtectedHost>> ask_host_states(const AgentClient& agent);
 
 /// Of the host that has the project, or is called that. Null if there is none.
 [[nodiscard]] const ProtectedHost* host_with(std::span<const ProtectedHost> hosts,

@@ -396,7 +396,7 @@ int show_status(const AgentClient& agent, bool verbose, Format format) {
   const auto faults = ask_list(agent, "/kith/v1/faults");
   if (!faults && !unknown_route(faults.error()) && format == Format::kJson)
     return fail_with(faults.error());
-  const auto hosts = ask_protected_hosts(agent);
+  const auto hosts = ask_host_states(agent);
   if (!hosts) return fail_with(hosts.error());
   Json& described = (*status)["protected_hosts"] = Json::array();
   for (const ProtectedHost& host : *hosts) described.push_back(to_json(host));

@@ -1,11 +1,46 @@
 #include "protected_host/ailments.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <utility>
 
 namespace kith::protected_host {
+namespace {
 
-void Ailments::update(const std::map<std::string, Inspected>& containers, Instant now) {
+constexpr const char* kOutOfMemory = "was killed for lack of memory";
+/// Docker reports a kill for memory and the exit that it causes in either order.
+constexpr int64_t kSameKillMs = 5000;
+constexpr int kTerminated = 143;
+
+}  // namespace
+
+void Ailments::Course::follow(const Inspected& container, const LastExit& exit, Instant now) {
+  if (container.restart_count < restart_count || container.was_stopped == true)
+    *this = {container.restart_count, ran};
+  if (fails_until <= now) failure.clear(), fails_until = kNever;
+  if (container.restart_count > restart_count && exit.at != WallTime{}) {
+    restart_count = container.restart_count;
+    // An application may exit a few times until its database answers.
+    const bool lasted = std::exchange(runs_since, kNever) <= now - kRecoveredAfter;
+    std::erase_if(crashes, [&](Instant at) { return at <= now - kCrashesCountFor; });
+    if (exit.code != 0 && lasted) crashes.push_back(now);
+    if (crashes.size() > kSlowLoop) crashes.erase(crashes.begin());
+    const bool memory = std::abs(exit.at.ms - exit.memory_kill.ms) <= kSameKillMs;
+    if (exit.code != 0 && (memory || crashes.size() == kSlowLoop || !failure.empty())) {
+      failure = memory ? kOutOfMemory : "keeps crashing with status " + std::to_string(exit.code);
+      fails_until = now + kCrashesCountFor;
+    }
+  }
+  ran = ran || container.active();
+  if (container.state == Inspected::State::kRunning) runs_since = std::min(runs_since, now);
+}
+
+void Ailments::update(const std::map<std::string, Inspected>& containers, Instant now,
+                      const std::map<std::string, LastExit>& exits) {
+  std::erase_if(courses_, [&](const auto& one) { return !containers.contains(one.first); });
   for (const auto& [id, one] : containers) {
+    courses_.try_emplace(id, Course{one.restart_count})
+        .first->second.follow(one, exits.contains(id) ? exits.at(id) : LastExit{}, now);
     if (one.state == Inspected::State::kRestarting && one.exit_code != 0)
       recovers_at_[id] = kNever;
     else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
@@ -39,6 +74,45 @@ std::optional<Ailment> Ailments::of(const Inspected& container) const {
   return std::nullopt;
 }
 
+std::string Ailments::last_failure(const Inspected& container, const UnitProject& before) const {
+  const auto ailment = before.not_up.find(container.name);
+  const bool stayed_down = ailment != before.not_up.end() && ailment->second == Ailment::kStopped &&
+                           before.failures.contains(container.name);
+  // It has failed on another host, and a takeover does not start it.
+  if (container.state == Inspected::State::kCreated)
+    return stayed_down ? before.failures.at(container.name) : "";
+  if (container.was_stopped != false || container.exit_code == 0) return {};
+  if (container.out_of_memory) return kOutOfMemory;
+  // The other statuses can also be those of an earlier power cut or fencing on this host.
+  const auto course = courses_.find(container.id);
+  const bool watched = stayed_down || (course != courses_.end() && course->second.ran);
+  if (!container.crashed && (!watched || container.exit_code == kTerminated)) return {};
+  return "has exited with status " + std::to_string(container.exit_code);
+}
+
+std::map<std::string, std::string> Ailments::failures(std::span<const Container> recorded,
+                                                      const DockerView& docker,
+                                                      const UnitProject& before) const {
+  // `docker compose stop` leaves no trace on a container that has failed before.
+  WallTime given_up;
+  if (std::ranges::none_of(recorded, &Container::wanted))
+    for (const Container& one : recorded)
+      if (const Inspected* seen = docker.find(one.id); seen != nullptr && seen->was_stopped == true)
+        given_up = std::max(given_up, seen->finished);
+  std::map<std::string, std::string> out;
+  for (const Container& one : recorded) {
+    const Inspected* seen = docker.find(one.id);
+    if (seen == nullptr) continue;
+    std::string failure;
+    if (seen->active() && courses_.contains(one.id))
+      failure = courses_.at(one.id).failure;
+    else if (!seen->active() && !one.wanted && given_up <= seen->finished)
+      failure = last_failure(*seen, before);
+    if (!failure.empty()) out[one.name] = std::move(failure);
+  }
+  return out;
+}
+
 bool Ailments::is_unproven(const Inspected& container, bool before) const {
   if (container.active()) return of(container) || container.health == Health::kStarting;
   // A one-off, such as a migration, can be done before the check of its image has run.
@@ -50,6 +124,7 @@ bool Ailments::is_unproven(const Inspected& container, bool before) const {
 Instant Ailments::next_deadline() const {
   Instant next = kNever;
   for (const auto& [id, at] : recovers_at_) next = std::min(next, at);
+  for (const auto& [id, course] : courses_) next = std::min(next, course.fails_until);
   return next;
 }
 

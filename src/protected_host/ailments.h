@@ -2,9 +2,11 @@
 
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
+#include <vector>
 
-#include "protected_host/container.h"
+#include "protected_host/sight.h"
 
 namespace kith::protected_host {
 
@@ -15,9 +17,19 @@ class Ailments {
  public:
   /// Docker takes a run of this length for a success too.
   static constexpr Duration kRecoveredAfter = std::chrono::seconds(10);
+  /// So many crashes after such runs, or one for lack of memory, are a failure until the container
+  /// has not crashed for `kCrashesCountFor`, or its owner restarts it.
+  static constexpr size_t kSlowLoop = 3;
+  static constexpr Duration kCrashesCountFor = std::chrono::minutes(15);
 
   /// `containers`: all, by ID.
-  void update(const std::map<std::string, Inspected>& containers, Instant now);
+  void update(const std::map<std::string, Inspected>& containers, Instant now,
+              const std::map<std::string, LastExit>& exits = {});
+  /// As UnitProject::failures, for the recorded containers of one project. `before`: its last
+  /// summary, which another host may have written.
+  [[nodiscard]] std::map<std::string, std::string> failures(std::span<const Container> recorded,
+                                                            const DockerView& docker,
+                                                            const UnitProject& before) const;
   /// Nothing if it is up, or still starting.
   [[nodiscard]] std::optional<Ailment> of(const Inspected& container) const;
   /// As UnitProject::unproven. `before`: it was so far.
@@ -25,6 +37,22 @@ class Ailments {
   [[nodiscard]] Instant next_deadline() const;
 
  private:
+  struct Course {
+    int64_t restart_count = 0;
+    bool ran = false;  ///< it was seen active
+    Instant runs_since = kNever;
+    std::vector<Instant> crashes = {};  ///< the last kSlowLoop
+    std::string failure = {};
+    Instant fails_until = kNever;
+
+    void follow(const Inspected& container, const LastExit& exit, Instant now);
+  };
+
+  /// Why a container that is not active has stayed down. Empty if that is no fault.
+  [[nodiscard]] std::string last_failure(const Inspected& container,
+                                         const UnitProject& before) const;
+
+  std::map<std::string, Course> courses_;       ///< by ID
   std::map<std::string, Instant> recovers_at_;  ///< of those that have crashed, by ID
   std::map<std::string, Instant> unhealthy_;    ///< by name: until when one that has stopped counts
 };

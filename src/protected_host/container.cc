@@ -112,10 +112,16 @@ class InspectionReader {
     out_.resumes = out_.state == kExited &&
                    (policy == "unless-stopped" ? field(stored_, {"HasBeenManuallyStopped"}) != true
                                                : policy == "on-failure" && out_.exit_code != 0);
+    if (const Json& by_hand = field(stored_, {"HasBeenManuallyStopped"});
+        out_.state == kExited && by_hand.is_boolean())
+      out_.was_stopped = by_hand == true;
+    out_.out_of_memory = field(state, {"OOMKilled"}) == true;
+    out_.restart_count = count_at(json_, "RestartCount");
+    out_.finished = parse_time(text_at(state, "FinishedAt"), {}).value_or(WallTime{});
     // Those of SIGKILL, SIGTERM and a power cut.
     const int code = out_.exit_code;
-    out_.crashed = out_.state == kExited && code != 0 && code != 137 && code != 143 &&
-                   code != 255 && field(stored_, {"HasBeenManuallyStopped"}) == false;
+    out_.crashed =
+        out_.was_stopped == false && code != 0 && code != 137 && code != 143 && code != 255;
     // Docker takes a negative one for no limit.
     if (const Json& grace = field(json_, {"Config", "StopTimeout"}); grace.is_number_integer())
       out_.stop_grace =

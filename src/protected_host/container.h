@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -80,6 +81,12 @@ struct Inspected : Container {
   bool named_by_id = false;  ///< it has Docker's socket, and its ID is its host name on each host
   Duration stop_grace = kDefaultStopGrace;
   bool crashed = false;  ///< it has exited with an error, and nobody had stopped it
+  /// Of one that has exited: whether that was by `docker stop`. Nothing if Docker's record is
+  /// unread.
+  std::optional<bool> was_stopped = {};
+  bool out_of_memory = false;  ///< the kernel has killed a process of it in its last run
+  int64_t restart_count = 0;   ///< by its restart policy, since anyone else has started it
+  WallTime finished = {};
 
   [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
   [[nodiscard]] bool active() const {

@@ -16,6 +16,13 @@ namespace kith::protected_host {
 /// Of a network that a standby has created ahead. Its value is UnitMemory::preparation.
 constexpr const char* kPreparedLabel = "io.kith.prepared";
 
+/// From Docker's events. An inspection forgets all this once the container runs again.
+struct LastExit {
+  int code = 0;
+  WallTime at = {};           ///< 0: none was seen
+  WallTime memory_kill = {};  ///< of any process in the container
+};
+
 struct DockerView {
   struct Network {
     std::string id;
@@ -39,6 +46,7 @@ struct DockerView {
   std::map<std::string, Volume> volumes = {};        ///< by name
   std::set<std::string> stopped = {};  ///< containers whose last run has ended by `docker stop`
   HostTraits host = {};
+  std::map<std::string, LastExit> exits = {};  ///< by ID
 
   /// Null if there is none.
   [[nodiscard]] const Inspected* find(const std::string& id) const;

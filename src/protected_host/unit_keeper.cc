@@ -530,6 +530,8 @@ void UnitKeeper::keep(Turn& turn, const std::string& name, Reading reading, Stop
     if (ailments_.is_unproven(*seen, was_unproven.contains(one.name)))
       summary.unproven.insert(one.name);
   }
+  summary.failures =
+      ailments_.failures(next.containers, turn.docker, turn.unit().projects.at(name));
   summary.awaits_health = summary.starting && all_run;
   if (!project.trouble.empty()) summary.trouble = project.trouble;
   summary.trouble.resize(std::min(summary.trouble.size(), kMaxProjectTrouble));
@@ -583,7 +585,7 @@ void UnitKeeper::record(Turn& turn, Stops stops) {
   if (turn.step.asks()) return;
   verdict_.trials = turn.step.sight.trials.take_due();
 
-  ailments_.update(turn.docker.containers, turn.step.now.mono);
+  ailments_.update(turn.docker.containers, turn.step.now.mono, turn.docker.exits);
   for (const auto& [name, project] : projects_) {
     if (readings.contains(name)) continue;
     UnitCandidate& found = found_[name] = {.summary = unit.projects.at(name), .unseen = true};

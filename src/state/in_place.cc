@@ -56,7 +56,7 @@ std::vector<UnitPart> divide(const HostUnit& unit, const std::vector<StorageItem
 KITH_JSON_ENUM(Ailment, kUnhealthy)
 KITH_JSON(UnitProject, folder, containers, ports, sites, items, files, images, writes_share, runs,
           starting, trouble, not_up, read_only, links, parents, awaits_health, spared, superseded,
-          unproven)
+          unproven, failures)
 KITH_JSON(Taking, host, after, on_copy)
 KITH_JSON(HostUnit, name, origin, all, stay, chosen, skipped, excluded, accepted, projects, behind,
           shares, joining, task, restore, anchored, return_after, unchecked, taking, unfit,

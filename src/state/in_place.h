@@ -85,6 +85,8 @@ struct UnitProject {
   std::map<std::string, std::set<StorageItem>> superseded = {};
   /// Containers that are not known to be healthy, or were not when they stopped or were removed.
   std::set<std::string> unproven = {};
+  /// What `not_up` cannot say, by the container's name: `has exited with status 1`.
+  std::map<std::string, std::string> failures = {};
   bool operator==(const UnitProject&) const = default;
 
   /// Whether its definition and the data that it writes must be copied at one instant with that one

@@ -828,6 +828,41 @@ TEST_CASE_FIXTURE(Owner, "owner: each failing container of a project is a sympto
   CHECK(found[1].text == Contains("container db keeps restarting"));
 }
 
+TEST_CASE_FIXTURE(Owner,
+                  "owner: a project whose only container has failed is down, and blocks nothing") {
+  UnitProject& wiki = unit->projects["wiki"];
+  wiki.runs = false;
+  wiki.not_up["wiki"] = Ailment::kStopped;
+  CHECK(told().projects.at(1).state == "stopped");
+  wiki.failures["wiki"] = "has exited with status 1";
+  CHECK(told().projects.at(1).state == "down");
+  CHECK(told().projects.at(1).containers.at(0).failure == "has exited with status 1");
+  const ClusterView seen = view();
+  CHECK(unit_symptoms(project_named(seen, unit->name), seen).at(0).text ==
+        Contains("wiki is down, because container wiki has exited with status 1"));
+  CHECK(project_statuses(seen).at(0).objections.empty());
+  CHECK(unit_project_objections(project_named(seen, unit->name), "wiki", seen).empty());
+  wiki.containers.insert("db");
+  CHECK(told().projects.at(1).state == "degraded");
+}
+
+TEST_CASE("owner: a project that stays behind has the state of its listed containers") {
+  const auto state = [](std::vector<ProtectedContainer> containers) {
+    ProtectedProject project{.name = "house", .containers = std::move(containers)};
+    judge_listed_project(project);
+    return project.state;
+  };
+  const ProtectedContainer runs{.name = "a", .state = "running"};
+  const ProtectedContainer failed{.name = "b", .state = "exited", .status = "Exited (1) 2 s ago"};
+  const ProtectedContainer ended{.name = "c", .state = "exited", .status = "Exited (143) 2 s ago"};
+  CHECK(state({}) == "");
+  CHECK(state({runs, ended}) == "up");
+  CHECK(state({runs, failed}) == "degraded");
+  CHECK(state({failed, ended}) == "down");
+  CHECK(state({ended}) == "stopped");
+  CHECK(state({{.name = "a", .state = "running", .health = "starting"}}) == "starting");
+}
+
 TEST_CASE_FIXTURE(Owner, "owner: a host that has announced its shutdown did not go down") {
   fail_over();
   nodes.front().info->shuts_down = true;

@@ -85,6 +85,83 @@ TEST_CASE("in place: a crash loop is one ailment until a run has lasted") {
   CHECK_FALSE(step(State::kRunning, 0, 1));
 }
 
+/// One container of a project, and the summary that its keeper publishes.
+struct Failing {
+  Ailments ailments;
+  DockerView docker{.containers = {{"a", seen("a", State::kRunning)}}};
+  Inspected& one = docker.containers.at("a");
+  UnitProject summary;
+  Instant now;
+
+  std::string after(int seconds) {
+    ailments.update(docker.containers, now += std::chrono::seconds(seconds), docker.exits);
+    std::vector<Container> recorded;
+    for (const auto& [id, container] : docker.containers)
+      recorded.emplace_back(container).wanted = container.active();
+    summary.failures = ailments.failures(recorded, docker, summary);
+    summary.not_up.clear();
+    if (const auto ailment = ailments.of(one)) summary.not_up[one.name] = *ailment;
+    return summary.failures.contains(one.name) ? summary.failures.at(one.name) : "";
+  }
+  /// Docker has restarted it by the time of the next pass.
+  std::string crash(int seconds, int code, bool memory = false) {
+    const WallTime at{++one.restart_count * 60'000};
+    docker.exits["a"] = {code, at, memory ? at : docker.exits["a"].memory_kill};
+    return after(seconds);
+  }
+  std::string end(int code, bool by_owner) {
+    one.state = State::kExited, one.exit_code = code, one.was_stopped = by_owner;
+    one.crashed = !by_owner && code == 1;
+    return after(1);
+  }
+};
+
+TEST_CASE_FIXTURE(Failing, "in place: slow crashes and a kill for memory outlast a restart") {
+  after(0);
+  SUBCASE("three crashes") {
+    CHECK(crash(300, 3) + crash(300, 3) == "");
+    CHECK(crash(300, 3) == "keeps crashing with status 3");
+    CHECK(crash(800, 3) == "keeps crashing with status 3");
+    CHECK(ailments.next_deadline() == now + Ailments::kCrashesCountFor);
+    CHECK(after(900) == "");
+  }
+  SUBCASE("memory, until its owner restarts it") {
+    CHECK(crash(1, 137, true) == "was killed for lack of memory");
+    CHECK(after(600) == "was killed for lack of memory");
+    one.restart_count = 0;
+    CHECK(after(1) == "");
+  }
+  SUBCASE("a wait for a database, a job, and rare crashes are none") {
+    for (const auto& [seconds, code] : {std::pair(2, 1), {60, 0}, {500, 1}})
+      for (int i = 0; i < 5; ++i) CHECK(crash(seconds, code) == "");
+  }
+}
+
+TEST_CASE_FIXTURE(Failing,
+                  "in place: a container that stays down has failed, unless that is meant") {
+  CHECK(end(255, false) == "");  // of an earlier power cut
+  one.state = State::kRunning;
+  after(1);
+  CHECK(end(0, false) + end(1, true) + end(143, false) == "");
+  CHECK(end(137, false) == "has exited with status 137");
+  CHECK(end(1, false) == "has exited with status 1");
+  SUBCASE("it stays so on the next host") {
+    ailments = {};
+    one = seen("a", State::kCreated);
+    CHECK(after(1) == "has exited with status 1");
+    one.state = State::kRunning;
+    CHECK(after(1) == "");
+  }
+  SUBCASE("the owner then stops the rest of the project") {
+    Inspected& other = docker.containers["b"] = seen("b", State::kExited);
+    other.was_stopped = true;
+    one.finished = {2000}, other.finished = {1000};
+    CHECK(after(1) != "");
+    other.finished = {3000};
+    CHECK(after(1) == "");
+  }
+}
+
 TEST_CASE("in place: a container is unproven until its check passes, also after a stop") {
   const Ailments ailments;
   Inspected one = seen("a", State::kRunning);

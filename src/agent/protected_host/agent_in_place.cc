@@ -24,7 +24,7 @@ using UnitGoal = protected_host::UnitOrder::Goal;
 
 constexpr const char* kOwnerEvents =
     R"({"event":["create","start","stop","die","destroy","rename","update","health_status","connect",)"
-    R"("disconnect","tag","untag","pull","import","load","delete","reload","kill"]})";
+    R"("disconnect","tag","untag","pull","import","load","delete","reload","kill","oom"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
 /// A temporary file in a parent folder is gone again after this, and needs no copy.
@@ -59,6 +59,17 @@ void keep_container_starts(const protected_host::HostReport& before,
       if (const auto was = earlier->second->find(name); was != earlier->second->end())
         project.started = std::max(project.started, was->second.started);
   }
+}
+
+/// `event`: `die` or `oom`.
+void note_exit(const Json& event, protected_host::LastExit& exit) {
+  const WallTime at{count_at(event, "time") * 1000};
+  if (text_at(event, "Action") == "oom") {
+    exit.memory_kill = at;
+    return;
+  }
+  const std::string code = text_of(&field(event, {"Actor", "Attributes", "exitCode"}));
+  exit = {static_cast<int>(std::strtol(code.c_str(), nullptr, 10)), at, exit.memory_kill};
 }
 
 }  // namespace
@@ -294,6 +305,8 @@ void AgentInPlace::follow_events() {
       const std::string action = text_at(event, "Action");
       if (action == "stop" || action == "start")
         outdated_.stopped[text_of(&field(event, {"Actor", "ID"}))] = action == "stop";
+      if (action == "die" || action == "oom")
+        note_exit(event, outdated_.exits[text_of(&field(event, {"Actor", "ID"}))]);
       const std::string name = text_of(&field(event, {"Actor", "Attributes", "name"}));
       if (type == "container" && action == "start") note_container_start(orders_, name, report_);
       if (action == "kill") {

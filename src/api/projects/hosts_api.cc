@@ -9,6 +9,7 @@
 #include "api/filters.h"
 #include "api/lookup.h"
 #include "base/json.h"
+#include "base/time_text.h"
 #include "io/http.h"
 #include "probes/cluster_view.h"
 #include "projects/hosts/unit_answer.h"
@@ -28,6 +29,11 @@ std::string local_clock_text(WallTime at) {
   };
   const std::string day = format(at, "%F");
   return format(at, "%R %Z") + (day == format(read_now().wall, "%F") ? "" : " on " + day);
+}
+
+/// `2027-01-31 06:18 UTC`, which a client can find in a sentence and show in its own time zone.
+std::string utc_clock_text(WallTime at) {
+  return rfc3339(at).substr(0, 16).replace(10, 1, " ") + " UTC";
 }
 
 bool is_proxy_label(const std::string& key) {
@@ -106,24 +112,31 @@ std::vector<ProtectedHost> describe_protected_hosts(Cluster& cluster) {
 void add_listed_containers(ProtectedHost& host, const std::string& node, const Json& listed) {
   if (!listed.is_array()) return;
   for (const Json& one : listed) {
-    const ProtectedContainer found = listed_container(one);
+    ProtectedContainer found = listed_container(one);
     const std::string compose =
         text_of(member(field(one, {"Labels"}), "com.docker.compose.project"));
     for (ProtectedProject& project : host.projects) {
       if (project.host != node) continue;
       const auto known =
           std::ranges::find(project.containers, found.name, &ProtectedContainer::name);
-      if (known != project.containers.end())
+      if (known != project.containers.end()) {
+        found.failure = known->failure;
         *known = found;
-      else if (!project.behind.empty() && project.name == (compose.empty() ? found.name : compose))
+      } else if (!project.behind.empty() &&
+                 project.name == (compose.empty() ? found.name : compose)) {
         project.containers.push_back(found);
+      }
     }
   }
+  for (ProtectedProject& project : host.projects)
+    if (project.host == node && !project.behind.empty()) judge_listed_project(project);
 }
 
 void HostsApi::projects(const ExchangePtr& exchange) {
   const auto answer = [this, exchange] {
-    std::vector<ProtectedHost> hosts = describe_protected_hosts(cluster_);
+    std::vector<ProtectedHost> hosts = describe_protected_hosts(
+        cluster_view(cluster_), cluster_.actions(kUnitActions),
+        query_of(exchange, "utc") == "1" ? utc_clock_text : local_clock_text);
     const std::string* asked = exchange->request().query_value("containers");
     if (asked == nullptr || !docker_bool(*asked)) return send_protected_hosts(exchange, hosts);
     send_with_containers(exchange, std::move(hosts));

@@ -32,7 +32,7 @@ class HostsApi {
   HostsApi(Loop& loop, Cluster& cluster)
       : loop_(loop), cluster_(cluster), proxy_(loop, cluster.engine_socket()) {}
 
-  /// GET hosts/projects[?containers=1]
+  /// GET hosts/projects[?containers=1][&utc=1]
   void projects(const ExchangePtr& exchange);
   /// GET hosts/logs?node=&container=, with the parameters and the answer of Docker's route.
   void logs(const ExchangePtr& exchange);

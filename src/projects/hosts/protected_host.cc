@@ -6,7 +6,7 @@ namespace kith {
 
 KITH_FIELDS(ContainerPort, protocol, address, published, target)
 KITH_FIELDS(ProtectedContainer, name, id, service, image, state, health, status, ports,
-            proxy_labels)
+            proxy_labels, failure)
 KITH_FIELDS(HostFinding, code, text, passing)
 KITH_FIELDS(ProtectedProject, name, folder, state, protection, fate, host, behind, lag_ms, backlog,
             findings, stopped, containers, sites, data, sync)

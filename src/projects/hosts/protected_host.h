@@ -23,8 +23,8 @@ struct ContainerPort {
   uint16_t target = 0;
 };
 
-/// Only `name` is known unless the answer was asked for with `containers=1`, and Docker on the
-/// project's host has listed it.
+/// Only `name` and `failure` are known unless the answer was asked for with `containers=1`, and
+/// Docker on the project's host has listed it.
 struct ProtectedContainer {
   std::string name;
   std::string id = {};
@@ -37,6 +37,7 @@ struct ProtectedContainer {
   /// Only the labels that say where a proxy serves it: `traefik.http.routers.NAME.rule`, `.tls`,
   /// `.tls.certresolver` and `.entrypoints`, and `caddy` and `caddy_N`. Others can hold passwords.
   std::map<std::string, std::string> proxy_labels = {};
+  std::string failure = {};  ///< follows its name: `has exited with status 1`; empty: no fault
 };
 
 /// One thing that is wrong, or not right yet.
@@ -50,7 +51,7 @@ struct ProtectedProject {
   std::string name;
   std::string folder = {};
   /// `up`, `degraded`, `starting`, `moving`, `stopped` or `down`. Of one that stays behind, it is
-  /// `down` while its host has failed, and empty otherwise.
+  /// `down` while its host has failed, and otherwise empty until Docker has listed its containers.
   std::string state = {};
   /// `protected`, `manual`, `syncing`, `at_risk`, `stopped`, `down`; `off` if it stays behind.
   std::string protection = {};

@@ -1,6 +1,7 @@
 #include "projects/hosts/unit_answer.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/json.h"
@@ -106,18 +107,35 @@ class HostDescription {
 
   // --- The state ---------------------------------------------------------------------------------
 
+  /// The drained host that hands the projects over, or has just done so. No move is recorded then.
+  [[nodiscard]] const NodeEntry* drained_source() const {
+    const bool handed_over =
+        set_.how == CopySet::Succession::kHandover || set_.how == CopySet::Succession::kNone;
+    if (set_.transfer || !handed_over || !is_well(set_.owner())) return nullptr;
+    for (const NodeEntry& node : view_.nodes)
+      if (node.view.availability == Availability::kDrain && stops_on(node.view.id) &&
+          (set_.owner() != node.view.id || set_.phase == CopySet::Phase::kHandingOver))
+        return &node;
+    return nullptr;
+  }
+
+  /// That healthy host is stopping the projects, or has just done so.
+  [[nodiscard]] bool stops_on(const NodeId& node) const {
+    return is_well(node) && std::ranges::any_of(view_.tasks, [&](const TaskRecord& task) {
+             if (!set_.has(task.slot) || task.node != node) return false;
+             return task.state > TaskState::kRunning
+                        ? view_.now.wall.ms - kLongestSwitchMs < task.since.ms
+                        : set_.phase == CopySet::Phase::kHandingOver;
+           });
+  }
+
   /// Between the stop on one healthy host and the start on another.
   [[nodiscard]] bool switches() const {
+    if (set_.waits.lasting() || health_.problem > ServiceProblem::kWaiting) return false;
+    if (drained_source() != nullptr) return true;
     const TransferDoc* move = view_.last_move(set_.slot());
-    if (move == nullptr || move->mode != TransferDoc::Mode::kCarry || !move->refused.empty() ||
-        !is_well(move->from) || !is_well(move->to) || set_.waits.lasting() ||
-        health_.problem > ServiceProblem::kWaiting || (!set_.transfer && set_.primary != move->to))
-      return false;
-    return std::ranges::any_of(view_.tasks, [&](const TaskRecord& task) {
-      if (!set_.has(task.slot) || task.node != move->from) return false;
-      return task.state > TaskState::kRunning ? view_.now.wall.ms - kLongestSwitchMs < task.since.ms
-                                              : set_.phase == CopySet::Phase::kHandingOver;
-    });
+    return move != nullptr && move->mode == TransferDoc::Mode::kCarry && move->refused.empty() &&
+           is_well(move->to) && (set_.transfer || set_.primary == move->to) && stops_on(move->from);
   }
 
   /// The projects run, but not for the clients at their address.
@@ -168,7 +186,11 @@ class HostDescription {
     if (member.backlog && out_.state != "moving" &&
         (member.backlog.cause != Backlog::Cause::kFault || out.findings.empty()))
       out.backlog = member.backlog.text();
-    for (const std::string& name : summary.containers) out.containers.push_back({name});
+    std::map<std::string, std::string> failures;
+    if (out_.state == "up" && !starts && out.host == out_.runs_on)
+      failures = container_failures(summary);
+    for (const std::string& name : summary.containers)
+      out.containers.push_back({.name = name, .failure = failures[name]});
     for (const auto& [name, ailment] : member.not_up)
       if (ailment == to_string(Ailment::kStopped)) out.stopped.push_back(name);
     out.sites = {summary.sites.begin(), summary.sites.end()};
@@ -177,14 +199,13 @@ class HostDescription {
     const bool fails = std::ranges::any_of(out.findings, [](const HostFinding& one) {
       return is_outage({one.code, {}});
     });
-    out.state =
-        fails                                        ? "down"
-        : out_.state != "up"                         ? (summary.runs ? out_.state : "stopped")
-        : starts                                     ? "starting"
-        : out.stopped.size() != member.not_up.size() ? "degraded"
-        : out.stopped.size() == out.containers.size() || member.state == ProjectState::kStopped
-            ? "stopped"
-            : "up";
+    const bool ails = std::ranges::count(out.findings, kContainerFailing, &HostFinding::code) != 0;
+    out.state = fails                ? "down"
+                : out_.state != "up" ? (summary.runs ? out_.state : "stopped")
+                : starts             ? "starting"
+                : member.state == ProjectState::kStopped && !ails
+                    ? "stopped"
+                    : running_state(out.containers.size(), out.stopped.size(), ails);
     if (out.state == "moving") out.protection = out_.protection;
     return out;
   }
@@ -252,6 +273,9 @@ class HostDescription {
     const TransferDoc* move = view_.last_move(set_.slot());
     if (out_of_reach()) return lost_link();
     if (out_.state == "down") return outage();
+    if (const NodeEntry* source = out_.state == "moving" ? drained_source() : nullptr)
+      return subject(false) + " are moving off " + source->view.name +
+             ", which is drained. That restarts them";
     if (move != nullptr && (out_.state == "moving" || set_.phase == CopySet::Phase::kCopying)) {
       const std::string to = view_.name_of(move->to);
       return subject(false) + " are moving from " + view_.name_of(move->from) +
@@ -395,6 +419,31 @@ class HostDescription {
 };
 
 }  // namespace
+
+void judge_listed_project(ProtectedProject& project) {
+  // Of a clean exit, and of the signals with which `docker stop` ends a container.
+  constexpr std::array kOrderly = {"0", "130", "137", "143"};
+  constexpr std::string_view kExited = "Exited (";
+  if (project.containers.empty()) return;
+  bool fails = false;
+  bool starts = false;
+  for (ProtectedContainer& one : project.containers) {
+    if (one.state == "restarting" || one.health == "unhealthy")
+      one.failure = one.state == "restarting" ? "keeps restarting" : "is unhealthy";
+    if (one.status.starts_with(kExited))
+      if (const std::string code =
+              one.status.substr(kExited.size(), one.status.find(')') - kExited.size());
+          std::ranges::count(kOrderly, code) == 0)
+        one.failure = "has exited with status " + code;
+    if (one.state == "exited" || one.state == "created" || one.state == "dead")
+      project.stopped.push_back(one.name);
+    fails = fails || !one.failure.empty();
+    starts = starts || one.health == "starting";
+  }
+  project.state = starts && !fails
+                      ? "starting"
+                      : running_state(project.containers.size(), project.stopped.size(), fails);
+}
 
 std::vector<ProtectedHost> describe_protected_hosts(const ClusterView& view,
                                                     std::span<const ActionRecord> records,

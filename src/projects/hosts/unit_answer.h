@@ -20,4 +20,8 @@ using ClockText = std::function<std::string(WallTime)>;
 [[nodiscard]] std::vector<ProtectedHost> describe_protected_hosts(
     const ClusterView& view, std::span<const ActionRecord> records, const ClockText& clock);
 
+/// Of a project that stays behind, by what Docker has listed of its containers: its `state`, its
+/// `stopped` and their `failure`. kith does not watch those.
+void judge_listed_project(ProtectedProject& project);
+
 }  // namespace kith

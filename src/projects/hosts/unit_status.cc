@@ -19,11 +19,8 @@ constexpr const char* kContainerDown = "container_down";
 std::vector<std::string> failing_containers(const UnitProject& project) {
   std::vector<std::string> out;
   if (project.starting || !project.trouble.empty()) return out;
-  for (const auto& [name, ailment] : project.not_up)
-    if (ailment != Ailment::kStopped)
-      out.push_back("container " + name +
-                    (ailment == Ailment::kRestarting ? " keeps restarting" : " is unhealthy") +
-                    ". See `kith logs " + name + "`");
+  for (const auto& [name, failure] : container_failures(project))
+    out.push_back("container " + name + " " + failure + ". See `kith logs " + name + "`");
   return out;
 }
 
@@ -238,6 +235,19 @@ const HostUnit& unit_or_empty(const Project& project) {
   return unit_or_empty(project.unit);
 }
 
+std::map<std::string, std::string> container_failures(const UnitProject& project) {
+  std::map<std::string, std::string> out = project.failures;
+  for (const auto& [name, ailment] : project.not_up)
+    if (ailment != Ailment::kStopped)
+      out.emplace(name, ailment == Ailment::kRestarting ? "keeps restarting" : "is unhealthy");
+  return out;
+}
+
+const char* running_state(size_t containers, size_t stopped, bool fails) {
+  if (stopped == containers) return fails ? "down" : "stopped";
+  return fails ? "degraded" : "up";
+}
+
 bool is_outage(const Objection& objection) {
   return objection.code == kProjectStarting || objection.code == kContainerDown ||
          objection.code == kProjectLeft || objection.code == kProjectHeld;
@@ -362,10 +372,14 @@ std::vector<Symptom> unit_symptoms(const Project& host, const ClusterView& view)
     if (!is_reported(host, view) || (part != nullptr && !runs_on_primary(*part))) continue;
     // Each further one is a new consequence, and so needs a subject of its own.
     const std::vector<std::string> failing = failing_containers(project);
+    const auto stopped = std::ranges::count_if(
+        project.not_up, [](const auto& one) { return one.second == Ailment::kStopped; });
+    const char* state =
+        running_state(project.containers.size(), static_cast<size_t>(stopped), true);
     for (size_t i = 0; i < failing.size(); ++i)
       out.push_back({.code = kContainerFailing,
                      .subject = i == 0 ? name : name + "/" + std::to_string(i + 1),
-                     .text = name + " is degraded, because " + failing[i],
+                     .text = name + " is " + state + ", because " + failing[i],
                      .project = name});
   }
   for (const auto& [name, why] : unit.behind)

@@ -2,6 +2,7 @@
 
 // The verdict on the projects of a host that is protected in place.
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,11 @@ constexpr const char* kContainerFailing = "container_failing";
 [[nodiscard]] const HostUnit& unit_or_empty(const Project& project);
 /// Whether the objection means that containers of its project do not run yet, or no longer.
 [[nodiscard]] bool is_outage(const Objection& objection);
+
+/// By the container's name, the words that follow that name: `keeps restarting`.
+[[nodiscard]] std::map<std::string, std::string> container_failures(const UnitProject& project);
+/// By its containers alone, while its host serves it: `up`, `degraded`, `down` or `stopped`.
+[[nodiscard]] const char* running_state(size_t containers, size_t stopped, bool fails);
 
 /// What is wrong with one of its projects alone.
 [[nodiscard]] Objections unit_project_objections(const Project& host, const std::string& name,

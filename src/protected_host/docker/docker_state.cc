@@ -34,6 +34,11 @@ void DockerState::note(Outdated outdated) {
   outdated_.containers.merge(outdated.containers);
   for (const auto& [id, stopped] : outdated.stopped)
     stopped ? (void)view.stopped.insert(id) : (void)view.stopped.erase(id);
+  for (const auto& [id, seen] : outdated.exits) {
+    LastExit& last = view.exits[id];
+    if (seen.at != WallTime{}) last = {seen.code, seen.at, last.memory_kill};
+    last.memory_kill = std::max(last.memory_kill, seen.memory_kill);
+  }
   if (outdated.all || outdated.images) images_.clear();
   if (outdated.all) root_.clear();
 }
@@ -73,6 +78,7 @@ Status DockerState::read_containers() {
   }
   auto& containers = view.containers;
   std::erase_if(view.stopped, [&](const std::string& id) { return !states.contains(id); });
+  std::erase_if(view.exits, [&](const auto& one) { return !states.contains(one.first); });
   // A failure shows below, where the image is needed.
   const auto labels_of = [&](const std::string& id) {
     return inspect_image(id) ? images_.at(id).labels : std::map<std::string, std::string>{};

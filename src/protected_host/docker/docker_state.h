@@ -14,6 +14,7 @@ struct Outdated {
   bool images = false;
   std::set<std::string> containers = {};
   std::map<std::string, bool> stopped = {};  ///< by `docker stop`, or else started since
+  std::map<std::string, LastExit> exits = {};
 };
 
 /// Keeps a DockerView up to date. Its calls block.
