@@ -10,6 +10,7 @@
 #include "dashboard/host_move.h"
 #include "dashboard/host_survey.h"
 #include "dashboard/http_reply.h"
+#include "dashboard/kept_list.h"
 #include "dashboard/log_relay.h"
 #include "dashboard/login_api.h"
 #include "dashboard/page_json.h"
@@ -28,11 +29,17 @@ constexpr Duration kSurveyAge = std::chrono::milliseconds(2500);
 constexpr Duration kSurvivalAge = std::chrono::seconds(4);  ///< runs placement for every host
 constexpr Duration kWritersAge = std::chrono::seconds(10);
 constexpr Duration kSizesAge = std::chrono::seconds(60);  ///< measuring reads every volume's files
-constexpr Duration kSnapshotsAge = std::chrono::seconds(60);  ///< listing runs restic
+constexpr Duration kPointsAge = std::chrono::seconds(5);
+
+// A listing runs restic, and some storage charges for its requests.
+constexpr Duration kSnapshotsAge = std::chrono::minutes(10);
+constexpr Duration kOpenedSnapshotsAge = std::chrono::seconds(60);
+constexpr Duration kSnapshotsRetry = std::chrono::seconds(30);
+constexpr Duration kUpdatesTimeout = std::chrono::minutes(3);
 
 constexpr Duration kRelayTimeout = std::chrono::seconds(45);
 constexpr const char* kProjectsRoute = "/kith/v1/projects?hosts=1";
-constexpr const char* kProtectedRoute = "/kith/v1/hosts/projects?containers=1";
+constexpr const char* kProtectedRoute = "/kith/v1/hosts/projects?containers=1&utc=1";
 
 /// The page may load its own script and style and call its own agent, and no other page may frame
 /// it. Trusted Types makes a browser refuse any string as HTML.
@@ -91,6 +98,8 @@ class Dashboard::Server {
                    answers_.expire(kProjectsRoute);
                    answers_.expire(kProtectedRoute);
                  }),
+        snapshots_(calls_, {"GET", "/kith/v1/snapshots?all=1", {}, {}}, kRelayTimeout),
+        updates_(calls_, {"POST", "/kith/v1/updates", {}, "{}"}, kUpdatesTimeout),
         logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }),
         meter_(loop) {
     api_.mount([this](const ExchangePtr& exchange, Access access) {
@@ -141,6 +150,10 @@ class Dashboard::Server {
         {{"GET", "/ui/api/volume-sizes", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes", kSizesAge); }},
         {{"GET", "/ui/api/snapshots", kAdmin}, [](Server& s, const Call& c) { s.snapshots(c); }},
+        {{"GET", "/ui/api/points", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/points", kPointsAge); }},
+        {{"GET", "/ui/api/updates", kAdmin},
+         [](Server& s, const Call& c) { s.share(c, [&] { return s.updates_.json(); }); }},
         {{"GET", "/ui/api/services/{id}", kAdmin},
          [](Server& s, const Call& c) {
            s.share(c, [&] { return service_detail_json(s.cluster_, c.argument); });
@@ -173,6 +186,10 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.actions_.move_host(c.exchange, c.argument); }},
         {{"POST", "/ui/api/drill", kAdmin},
          [](Server& s, const Call& c) { s.actions_.drill(c.exchange); }},
+        {{"POST", "/ui/api/snapshots", kAdmin},
+         [](Server& s, const Call& c) { s.refresh(c, s.snapshots_, kOpenedSnapshotsAge); }},
+        {{"POST", "/ui/api/updates", kAdmin},
+         [](Server& s, const Call& c) { s.refresh(c, s.updates_, {}); }},
     };
     return kRows;
   }
@@ -242,11 +259,29 @@ class Dashboard::Server {
     });
   }
 
-  /// The route ignores `newest`. It keeps an older list from a page that knows of a new snapshot.
+  /// A user has asked for it.
+  void refresh(const Call& call, KeptList& list, Duration max_age) {
+    list.refresh(cluster_.self(), max_age, {});
+    answers_.expire(call.exchange->request().path);
+    send_private(call.exchange, 200, "{}");
+  }
+
   void snapshots(const Call& call) {
-    relay(call,
-          "/kith/v1/snapshots?all=1&newest=" + percent_encode(parameter(call.exchange, "newest")),
-          kSnapshotsAge);
+    const auto make = [this](SharedAnswers::Done done) {
+      const auto with_setting = [this, tell = std::move(done)](const Answer<std::string>& answer) {
+        if (!answer) return tell(answer);
+        const Json setting = parse_json(*answer).value_or(Json());
+        std::string ids;
+        for (const Json& project : field(setting, {"projects"})) ids += text_at(project, "last_id");
+        if (std::exchange(snapshot_ids_, ids) != ids) snapshots_.expire();
+        snapshots_.set_source(text_at(setting, "repository"));
+        snapshots_.refresh(cluster_.self(), kSnapshotsAge, kSnapshotsRetry);
+        tell(snapshots_.json());
+      };
+      calls_.ask(cluster_.self(), {"GET", "/kith/v1/snapshots/setting", {}, {}}, kRelayTimeout,
+                 with_setting);
+    };
+    answers_.answer(call.exchange, call.exchange->request().path, kProjectsAge, make);
   }
 
   /// Without `details`, in which a log option can put environment values.
@@ -306,6 +341,9 @@ class Dashboard::Server {
   SharedAnswers answers_;  ///< before those whose callbacks point into it
   AgentCalls calls_;
   Actions actions_;
+  KeptList snapshots_;
+  std::string snapshot_ids_;  ///< of the projects' last snapshots when `snapshots_` was refreshed
+  KeptList updates_;
   LogRelay logs_;
   UsageMeter meter_;
 };

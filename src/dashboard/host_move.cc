@@ -14,7 +14,7 @@
 
 namespace kith {
 
-KITH_FIELDS(MovePreview, warnings, discards, version)
+KITH_FIELDS(MovePreview, warnings, leaves, discards, version)
 
 std::string to_json(const MovePreview& preview) {
   return dump(json_fields::write(preview));
@@ -52,7 +52,7 @@ MovePreview move_preview_from(const std::string& answer, const std::string& to) 
 
 void plan_host_move(const Cluster& cluster, AgentCalls& calls, const std::string& name,
                     const std::string& to, std::function<void(Answer<HostMove>)> done) {
-  constexpr Duration kPreviewTimeout = std::chrono::seconds(10);
+  static constexpr Duration kPreviewTimeout = std::chrono::seconds(10);
   const std::string service = HostUnit{name}.service();
   if (std::ranges::none_of(cluster.services_matching(service), [&](const ServiceEntry& one) {
         return one.doc.name == service && one.doc.spec.labels.contains(kInPlaceLabel);
@@ -69,11 +69,25 @@ void plan_host_move(const Cluster& cluster, AgentCalls& calls, const std::string
                        .move = {.to = target.id, .to_name = target.name}};
   const std::string preview =
       "/kith/v1/move/preview?slot=" + service + ".1&to=" + target.id.docker_id();
-  calls.ask(cluster.self(), {"GET", preview, {}, {}}, kPreviewTimeout,
-            [move, tell = std::move(done)](const Answer<std::string>& answer) {
-              if (!answer) return tell(tl::unexpected(answer.error()));
-              tell(HostMove{move_preview_from(*answer, move.move.to_name), to_json(move) + "\n"});
-            });
+  const auto previewed = [&calls, self = cluster.self(), preview, move,
+                          tell = std::move(done)](const Answer<std::string>& answer) {
+    if (!answer) return tell(tl::unexpected(answer.error()));
+    Operation leaving = move;
+    std::string with_leaves = preview;
+    for (const std::string& project : texts_at(parse_json(*answer).value_or(Json()), "unfit")) {
+      leaving.move.leaves.insert(project);
+      with_leaves += "&leave=" + percent_encode(project);
+    }
+    const auto planned = [leaving, tell](const Answer<std::string>& last) {
+      if (!last) return tell(tl::unexpected(last.error()));
+      HostMove plan{move_preview_from(*last, leaving.move.to_name), to_json(leaving) + "\n"};
+      plan.preview.leaves = {leaving.move.leaves.begin(), leaving.move.leaves.end()};
+      tell(std::move(plan));
+    };
+    if (leaving.move.leaves.empty()) return planned(answer);
+    calls.ask(self, {"GET", with_leaves, {}, {}}, kPreviewTimeout, planned);
+  };
+  calls.ask(cluster.self(), {"GET", preview, {}, {}}, kPreviewTimeout, previewed);
 }
 
 }  // namespace kith

@@ -14,7 +14,9 @@ namespace kith {
 /// keys.
 struct MovePreview {
   std::vector<std::string> warnings = {};  ///< what stays behind, gives way or is discarded
-  bool discards = false;                   ///< the newest writes do not go along
+  std::vector<std::string> leaves =
+      {};                 ///< projects that run now, and that the target could not run
+  bool discards = false;  ///< the newest writes do not go along
   /// Stands for all of that, without the figures that change by the second.
   std::string version = {};
 };

@@ -10,6 +10,7 @@ namespace kith {
 namespace {
 
 constexpr Duration kSweepInterval = std::chrono::seconds(5);
+constexpr Duration kFailureAge = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -37,7 +38,7 @@ void SharedAnswers::answer(const ExchangePtr& exchange, const std::string& key, 
     entry.etag = body ? etag_of(*body) : std::string();
     entry.body = std::move(body);
     entry.making = false;
-    entry.fresh_until = read_now().mono + max_age;
+    entry.fresh_until = read_now().mono + (entry.body ? max_age : std::min(max_age, kFailureAge));
     for (const ExchangePtr& one : std::exchange(entry.waiting, {})) send(one, entry);
   });
   if (entry.making) return;

@@ -27,7 +27,7 @@ class SharedAnswers {
   explicit SharedAnswers(Loop& loop) : sweep_(loop, [this] { sweep(); }) {}
 
   /// Calls `make` unless the last answer for `key` is younger than `max_age` or is being made.
-  /// Answers 304 to a client that has this version.
+  /// A failure is reused for at most 2 s. Answers 304 to a client that has this version.
   void answer(const ExchangePtr& exchange, const std::string& key, Duration max_age,
               const Make& make);
   /// The next request for `key` gets a new answer.

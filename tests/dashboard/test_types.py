@@ -17,6 +17,9 @@ WRITERS = {
     "HostUsage": ["dashboard/page_json.cc", "dashboard/host_survey.cc"],
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
     "StoredSnapshot": ["api/snapshots/snapshots_api.cc"],
+    "Kept": ["dashboard/kept_list.cc"],
+    "Points PointRange": ["api/restores/points_api.cc"],
+    "ImageUse": ["api/images/updates_api.cc"],
     "Project": ["projects/protection.cc", "api/projects/project_json.cc"],
     "SyncAnswer": ["report/sync_answer.h"],
     "Drill": ["projects/operations/drill_record.cc"],
@@ -37,7 +40,7 @@ def client_types(text):
     text = " ".join(without_comments(text).split())
     for alias in re.findall(rf"export type (\w+) = {WORDS};", text):
         text = text.replace(f": {alias};", ": string;")
-    return dict(re.findall(r"export type (\w+) = \{ (.*?);? \};(?= export|$)", re.sub(WORDS, "string", text)))
+    return dict(re.findall(r"export type (\w+)(?:<T>)? = \{ (.*?);? \};(?= export|$)", re.sub(WORDS, "string", text)))
 
 
 def in_typescript(cxx):

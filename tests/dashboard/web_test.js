@@ -7,7 +7,7 @@ import { appLink, projectLinks, proxyLinks } from "../../src/dashboard/web/app_l
 import { syncRemark, worstLag } from "../../src/dashboard/web/lag";
 import { LogDecoder } from "../../src/dashboard/web/log_decoder";
 import { isBehind, isTold, protectionStatus, serviceStatus, taskStatus, worstFirst } from "../../src/dashboard/web/status";
-import { duration, visible } from "../../src/dashboard/web/text";
+import { duration, visible, withLocalTimes } from "../../src/dashboard/web/text";
 import { tallies, verdict } from "../../src/dashboard/web/verdict";
 import { volumeName } from "../../src/dashboard/web/volume_names";
 
@@ -100,6 +100,12 @@ test("control characters are spelled out, but for tab and newline", () => {
 test("an outage keeps its seconds", () => {
   const shown = [30, 12_200, 59_600, 134_000, 3_599_700, 7_500_000, 259_200_000].map(duration);
   assert.deepEqual(shown, ["0.1 s", "13 s", "1 min 0 s", "2 min 14 s", "1 h 0 min", "2 h 5 min", "3 days"]);
+});
+
+test("a time in a sentence is shown in the browser's zone, and other text stays", () => {
+  const local = new Date(Date.UTC(2020, 5, 1, 6, 18)).toTimeString().slice(0, 5);
+  assert.match(withLocalTimes("written 2020-06-01 06:18 UTC, 3 h older"), new RegExp(`^written .*2020 ${local}, 3 h older$`));
+  for (const text of ["2020-13-41 06:18 UTC", "at 06:18", "12020-06-01 06:18 UTC"]) assert.equal(withLocalTimes(text), text);
 });
 
 const unattended = { problems: [] };
@@ -207,7 +213,7 @@ test("the headline counts the projects of a protected host, and is green only wh
   };
   const away = { runs_on: "nuc", standbys: ["nas"] };
   const lost = { hosts: hostsWith({ nas: "dead" }), causes: [{ host: "nas", symptoms: [] }] };
-  const behind = { state: "", protection: "off", behind: "It mounts /", host: "nas", containers: [{ state: "running" }] };
+  const behind = { state: "up", protection: "off", behind: "It mounts /", host: "nas" };
   const drill = (result) => [
     { name: NAS.name, unit: NAS.name, services: [NAS.service], drill: { result } },
     { name: "wiki", unit: NAS.name, services: [], drill: { result } },
@@ -221,13 +227,8 @@ test("the headline counts the projects of a protected host, and is green only wh
   assert.equal(of(behind, away, { hosts: hostsWith({ nas: "suspect" }) }), "warn: nas is not answering");
   assert.equal(of(behind, away), "busy: 2 projects are up, away from nas");
   assert.equal(of({ ...behind, findings: [{}] }), "warn: 2 projects are up, but photos is at risk");
-  const beside = (status) => ({ containers: [{ state: "running" }, { state: "exited", status }] });
-  for (const kind of [{}, behind]) {
-    assert.equal(of({ ...kind, ...beside("Exited (1) 2 hours ago") }), "warn: 1 of 3 projects is degraded");
-    assert.equal(of({ ...kind, ...beside("Exited (143) 2 hours ago") }), "good: 2 projects are up");
-  }
-  assert.equal(of({ ...behind, containers: [{ state: "running", health: "starting" }] }), "busy: 1 of 3 projects is starting");
-  assert.equal(of({ ...behind, containers: [] }), "warn: 1 project is up, but photos is in an unknown state");
+  assert.equal(of({ ...behind, state: "" }), "warn: 1 project is up, but photos is in an unknown state");
+  assert.equal(of({ containers: [{ state: "exited", status: "Exited (1) 2 hours ago" }] }), "good: 2 projects are up");
   const failed = { unattended: { ...unattended, problems: [{ code: "operation_failed" }] } };
   assert.equal(of({}, {}, failed), "warn: 2 projects are up, but an operation failed");
   const cutOff = { ...lost, self: "pi", causes: [{ host: "nas", symptoms: [{ code: "cut_off" }] }] };

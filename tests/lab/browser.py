@@ -18,7 +18,7 @@ FLAGS = ("--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-qu
          "--no-sandbox")  # the lab runs as root
 KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27}
 DESKTOP = (1280, 800)
-PHONE = (375, 740)
+PHONE = (320, 640)
 
 
 def chromium() -> str:
@@ -83,6 +83,11 @@ class Browser:
 
     def open(self, url: str) -> None:
         self.call("Page.navigate", url=url)
+
+    def reload(self) -> None:
+        self.js("window.outdated = true")
+        self.call("Page.reload")
+        wait_for(lambda: self.js("!window.outdated && !!document.querySelector('nav')"), 30, "the page is loaded again", every=0.2)
 
     def emulate(self, size: tuple[int, int], scheme: str) -> None:
         self.call("Emulation.setDeviceMetricsOverride", width=size[0], height=size[1], deviceScaleFactor=1, mobile=False)

@@ -8,7 +8,14 @@ export const LOGIN_CHANGED = "kith-login-changed";
 export const CLUSTER_CHANGED = "kith-cluster-changed";
 
 /** The agent answered with an error. Any other exception means that it did not answer. */
-export class Refusal extends Error {}
+export class Refusal extends Error {
+  constructor(
+    message: string,
+    readonly status: number,
+  ) {
+    super(message);
+  }
+}
 
 export function messageOf(error: unknown): string {
   return error instanceof Refusal ? error.message : "The agent did not answer.";
@@ -43,7 +50,7 @@ export async function request(path: string, options: Options): Promise<Response>
   const { message } = await jsonOf<{ message?: string }>(response);
   if (typeof message !== "string") throw new Error(response.statusText);
   if (response.status === 401 && login === token()) setToken(null);
-  throw new Refusal(message);
+  throw new Refusal(message, response.status);
 }
 
 export async function post<T>(path: string, parameters: Record<string, string> = {}): Promise<T> {

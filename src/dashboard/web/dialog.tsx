@@ -9,6 +9,8 @@ type Props = {
   verb: string;
   /** While the user has not seen all that the action would do. */
   disabled?: boolean;
+  /** The new state, after a refusal because of it. */
+  news?: string | false;
   /** The dialog closes when this succeeds, and shows its error otherwise. */
   run: (form: FormData) => Promise<unknown>;
   onClose: () => void;
@@ -16,7 +18,7 @@ type Props = {
 };
 
 /** Asks before an action. The browser's modal dialog keeps the focus inside, and closes on Escape. */
-export function Confirm({ title, verb, disabled, run, onClose, children }: Props) {
+export function Confirm({ title, verb, disabled, news, run, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState("");
@@ -53,6 +55,7 @@ export function Confirm({ title, verb, disabled, run, onClose, children }: Props
           {error && (
             <Note tone="bad">
               <Sentence text={error} />
+              {news && <p>{news}</p>}
             </Note>
           )}
         </div>

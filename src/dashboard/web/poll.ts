@@ -3,6 +3,8 @@ import { CLUSTER_CHANGED, jsonOf, messageOf, request } from "./api";
 
 /** For an answer that has begun to arrive, which may be large and on a slow link. */
 const BODY_TIMEOUT_MS = 60_000;
+/** A failure is not shown for as long as a rare answer is. */
+const RETRY_MS = 30_000;
 
 export type Polled<T> = {
   /** The last answer, even if later requests failed. */
@@ -47,6 +49,7 @@ export function usePoll<T>(path: string | null, everyMs: number, timeoutMs = 50_
       const mine = new AbortController();
       current = mine;
       let deadline = setTimeout(() => mine.abort(), timeoutMs);
+      let failed = false;
       try {
         const response = await request(path, { etag, signal: mine.signal });
         clearTimeout(deadline);
@@ -61,12 +64,13 @@ export function usePoll<T>(path: string | null, everyMs: number, timeoutMs = 50_
       } catch (error) {
         if (current !== mine) return;
         etag = "";
+        failed = true;
         const failure = { message: messageOf(error), since: answered };
         setResult((last) => ({ path, data: last.path === path ? last.data : undefined, failure }));
       } finally {
         clearTimeout(deadline);
       }
-      if (current === mine) next = setTimeout(ask, everyMs);
+      if (current === mine) next = setTimeout(ask, failed ? Math.min(everyMs, RETRY_MS) : everyMs);
     };
 
     ask();

@@ -34,7 +34,8 @@ function Page({ route, state, guarded, stale }: Props) {
   const known = (stale ? guarded.data : fresh(guarded)) ?? [];
   const owner = known.find((one) => section === "projects" && one.name === name);
   const member = owner?.projects.find((one) => one.name === tab);
-  if (owner && member) return <MemberPage state={state} host={owner} project={member} container={container} />;
+  if (owner && member)
+    return <MemberPage key={`${name}/${tab}`} state={state} host={owner} project={member} container={container} />;
   if (section === "projects" && (guarded.failure || !guarded.data)) return <Progress of={guarded} />;
   const service = section === "services" && state.services.find((one) => one.name === name);
   const host = section === "hosts" && state.hosts.find((one) => one.id === name);

@@ -148,45 +148,28 @@ export function isAway(host: ProtectedHost): boolean {
   return host.runs_on !== "" && host.runs_on !== host.home;
 }
 
-/** Whether a project runs. kith does not watch one that stays behind, so its containers tell. */
-export function memberStatus({ state, host, containers }: ProtectedProject, hosts: Host[]): Status {
+/** The agent's word. It has none for a project that stays behind, until Docker has listed its containers. */
+export function memberStatus({ state, host }: ProtectedProject, hosts: Host[]): Status {
   if (state === "moving") return { tone: "busy", word: state };
-  if (state === "up" && !isWell(host, hosts)) return UNSURE;
-  const degraded: Status = { tone: "warn", word: "degraded" };
-  const tones = containers.map((container) => containerStatus(container).tone);
-  const fails = containers.some(errorExit);
-  if (state) return state === "up" && fails ? degraded : { tone: SERVICE_TONES[state], word: state };
-  if (!isWell(host, hosts) || tones.length === 0) return UNSURE;
-  if (tones.includes("bad") || (fails && tones.includes("good"))) return degraded;
-  if (tones.includes("busy")) return { tone: "busy", word: "starting" };
-  return tones.includes("good") ? { tone: "good", word: "up" } : { tone: "idle", word: "stopped" };
+  return !state || (state === "up" && !isWell(host, hosts)) ? UNSURE : { tone: SERVICE_TONES[state], word: state };
 }
 
 /** What a failover would do with it, or has done. */
 export function memberProtection(project: ProtectedProject, host: ProtectedHost, hosts: Host[]): Status {
   if (project.behind) return { tone: project.findings.length ? "warn" : "idle", word: "not protected" };
   if (project.fate === "left") return { tone: "bad", word: project.host ? `left on ${project.host}` : "left" };
+  if (project.protection === "stopped" && project.state === "down") return PROTECTION.down;
   if (project.protection === "syncing" && project.fate === "first_copy") return { ...COPYING, word: "first copy" };
   return protectionStatus({ protection: project.protection, primary: host.runs_on, standbys: host.standbys }, hosts);
 }
 
-/** Of a clean exit, and of the signals with which `docker stop` ends a container. */
-const ORDERLY_EXITS = [0, 130, 137, 143];
-
-/** The code with which it has exited, if that is an error. Docker's list has it only in a sentence. */
-function errorExit({ state, status }: ProtectedContainer): number | undefined {
-  const code = Number(/^Exited \((\d+)\)/.exec(status)?.[1] ?? 0);
-  return state === "exited" && !ORDERLY_EXITS.includes(code) ? code : undefined;
-}
-
 /** Its state is empty if Docker has not answered, or no longer has it. */
-export function containerStatus(container: ProtectedContainer): Status {
-  const { state, health } = container;
-  if (errorExit(container)) return { tone: "warn", word: `exited (${errorExit(container)})` };
+export function containerStatus({ state, health, failure }: ProtectedContainer): Status {
   if (state === "restarting" || state === "dead") return { tone: "bad", word: state };
+  if (failure && state !== "running") return { tone: "bad", word: "failed" };
   if (state !== "running")
     return { tone: "idle", word: state === "exited" || state === "created" ? "stopped" : state || "unknown" };
-  if (health === "unhealthy") return { tone: "bad", word: health };
+  if (failure || health === "unhealthy") return { tone: "bad", word: health === "unhealthy" ? health : "failing" };
   return { tone: health === "starting" ? "busy" : "good", word: health || state };
 }
 

@@ -44,14 +44,23 @@ export function duration(ms: number): string {
 }
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
+const MINUTE = new Intl.DateTimeFormat(undefined, { timeStyle: "short", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 
 /** With the day unless that is today, and with the year unless it is this one. */
-export function clock(ms: number): string {
+export function clock(ms: number, time = TIME): string {
   const [then, now] = [new Date(ms), new Date()];
-  if (then.toDateString() === now.toDateString()) return TIME.format(ms);
-  return `${(then.getFullYear() === now.getFullYear() ? DAY : DATE).format(ms)} ${TIME.format(ms)}`;
+  if (then.toDateString() === now.toDateString()) return time.format(ms);
+  return `${(then.getFullYear() === now.getFullYear() ? DAY : DATE).format(ms)} ${time.format(ms)}`;
+}
+
+/** The agent's sentences have `2027-01-31 06:18 UTC`, and the page has only the browser's time zone. */
+export function withLocalTimes(text: string): string {
+  return text.replace(/\b(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC\b/g, (whole, day, time) => {
+    const ms = Date.parse(`${day}T${time}Z`);
+    return Number.isNaN(ms) ? whole : clock(ms, MINUTE);
+  });
 }
 
 /** The agent's clauses lack a full stop, and some a capital. A name at the start keeps its spelling. */

@@ -108,6 +108,28 @@ export type StoredSnapshot = {
   own: boolean;
   bytes: number;
 };
+/** See kept_list.h. `rows` is null until a request has succeeded. */
+export type Kept<T> = { source: string; rows: T[] | null; read_ms: number; reading: boolean; error: string };
+/** `member`: one project of the protected host `project`. */
+export type PointRange = {
+  project: string;
+  member: string;
+  of_host: boolean;
+  points: number;
+  oldest_ms: number;
+  newest_ms: number;
+  hosts: string[];
+};
+/** `GET /kith/v1/points`. `silent`: why a host's points are not known, by its name. */
+export type Points = { projects: PointRange[]; silent: Record<string, string> };
+/** A row of `POST /kith/v1/updates`. */
+export type ImageUse = {
+  project: string;
+  service: string;
+  image: string;
+  state: "current" | "newer" | "digest" | "build" | "unknown";
+  error: string;
+};
 export type Run = { started: string | null; ended: string | null; outcome: string; node: string };
 export type Schedule = {
   service: string;
@@ -164,7 +186,9 @@ export type Operation = {
   id: string;
   kind: string;
   state: "running" | "undoing" | "finished" | "undone" | "interrupted" | "failed";
+  summary: string;
   error: string;
+  started_ms: number;
 };
 
 /** A row of `GET /kith/v1/projects`. Hosts are names. */
@@ -210,6 +234,7 @@ export type ProtectedContainer = {
   status: string;
   ports: ContainerPort[];
   proxy_labels: Record<string, string>;
+  failure: string;
 };
 
 export type HostFinding = { code: string; text: string; passing: boolean };
@@ -252,7 +277,7 @@ export type ProtectedHost = {
   projects: ProtectedProject[];
 };
 
-export type MovePreview = { warnings: string[]; discards: boolean; version: string };
+export type MovePreview = { warnings: string[]; leaves: string[]; discards: boolean; version: string };
 
 /** By host id. */
 export type Primaries = Record<string, Project[] | { error: string }>;
@@ -306,6 +331,7 @@ export type MoveBegun = {
 };
 export type MoveProgress = {
   move: number;
+  node?: string;
   state?: "copying" | "stopping" | "switching" | "done" | "ended";
   error?: string;
   total_bytes?: number;

@@ -1,8 +1,9 @@
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useState } from "preact/hooks";
+import { messageOf, post } from "./api";
 import type { Polled } from "./poll";
 import type { Status, Tone } from "./status";
-import { clock, sizeOf, withoutNodeId } from "./text";
+import { clock, sizeOf, withLocalTimes, withoutNodeId } from "./text";
 import type { AnonymousVolume, ClusterEvent, HostUsage, Service, Share } from "./types";
 import { GENERATED, mountName } from "./volume_names";
 
@@ -59,7 +60,8 @@ export const AnonymousVolumes = createContext<AnonymousVolume[]>([]);
 /** The agent's messages put commands between backticks. Those need a volume's real name. */
 export function Sentence({ text }: { text: string }) {
   const anonymous = useContext(AnonymousVolumes);
-  const readable = (part: string) => part.replace(GENERATED, (name) => mountName(name, anonymous) ?? name);
+  const readable = (part: string) =>
+    withLocalTimes(part).replace(GENERATED, (name) => mountName(name, anonymous) ?? name);
   const parts = text.split(/`((?:kith |docker |--)[^`]*)`/);
   return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : readable(part)))}</>;
 }
@@ -104,6 +106,24 @@ export function Progress({ of }: { of: Polled<unknown> }) {
   return of.data === undefined ? <Empty>Loading…</Empty> : null;
 }
 
+/** Has the agent read a kept list again. */
+export function Refresh({ path, label, busy }: { path: string; label: string; busy?: boolean }) {
+  const [problem, setProblem] = useState("");
+  const ask = () =>
+    post(path).then(
+      () => setProblem(""),
+      (error) => setProblem(messageOf(error)),
+    );
+  return (
+    <span class="refresh">
+      <button type="button" disabled={busy} onClick={ask}>
+        {label}
+      </button>
+      {problem && <small role="alert">{problem}</small>}
+    </span>
+  );
+}
+
 export function Facts({ facts }: { facts: [string, ComponentChildren][] }) {
   return (
     <dl class="facts card">
@@ -132,7 +152,7 @@ export function Search({ label, value, onChange }: { label: string; value: strin
 }
 
 export function contains(text: string, wanted: string): boolean {
-  return text.toLowerCase().includes(wanted.toLowerCase());
+  return text.toLowerCase().includes(wanted.trim().toLowerCase());
 }
 
 /** The first `most` of a list, and a button for the rest. */

@@ -4,16 +4,20 @@ import json
 import os
 import re
 import subprocess
+import time
 from pathlib import Path
 
 import homelab
 import outside
 import versions
+from app_versions import APP, push
 from browser import DESKTOP, PHONE, Browser, chromium
 from cases import case, containers, slots, wait_each_once, wait_known
 from folders import mount_own_folder, own_folders
 from host import REPO
 from lab import image_tar, wait_for
+from phone import Phone
+from registry import Registry
 
 SHOTS = Path(REPO) / "build" / "logs" / "dashboard"
 SITE = "http://nas.lan:7118"
@@ -21,11 +25,25 @@ MARKUP = "<img src=x onerror=document.title=1><b>bold</b>"
 REQUEST_LOG = (r'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); '
                r'printf "\033[1;36mGET\033[0m /photos/$i \033[32m200\033[0m\n"; sleep 0.5; done')
 
+# Texts that an ellipsis cuts, and numbers that a line break divides. Only the cluster's name may be cut.
+UNREADABLE = """(() => {
+    const all = [...document.querySelectorAll("main *")].filter(one => one.checkVisibility() && !one.closest(".log, .spec, code"));
+    const cut = all.filter(one => getComputedStyle(one).overflowX != "visible" && one.innerText && one.scrollWidth > one.clientWidth + 1);
+    const divided = all.flatMap(one => [...one.childNodes]).filter(node => node.nodeType == Node.TEXT_NODE).flatMap(node =>
+        [...node.data.matchAll(/(?<!\\S)\\d[\\d.:%]*(?!\\S)/g)].filter(number => {
+            const range = new Range();
+            range.setStart(node, number.index);
+            range.setEnd(node, number.index + number[0].length);
+            return range.getClientRects().length > 1;
+        }).map(number => number[0]));
+    return [...cut.map(one => one.innerText), ...divided];
+})()"""
 
-def start(lab):
+
+def start(lab, **config):
     """The browser runs on the first host."""
     for host in lab:
-        host.write_config(api={"socket": host.kith_socket, "names": ["nas.lan"]})
+        host.write_config(api={"socket": host.kith_socket, "names": ["nas.lan"]}, **config)
     lab.start_agents()
     return Browser(lab[0])
 
@@ -48,6 +66,7 @@ def shoot(browser, name):
         wait_for(lambda: browser.js("document.documentElement.dataset.theme") == scheme, 10, f"the {scheme} theme")
         browser.screenshot(SHOTS / f"{name}-{'phone' if size == PHONE else 'desktop'}-{scheme}.png")
         assert browser.js("document.documentElement.scrollWidth <= innerWidth"), f"{name} is wider than {size[0]} pixels"
+        assert not (unreadable := browser.js(UNREADABLE)), (name, size, unreadable)
 
 
 def confirm(browser, verb):
@@ -587,3 +606,275 @@ def an_owner_sees_a_protected_host_through_a_drill_a_failover_and_a_move(lab):
     leave_a_project_in_its_first_copy(home, browser)
     assert not browser.errors, browser.errors
     browser.close()
+
+
+def watch_homelab(lab):
+    """The browser runs on the standby."""
+    home = homelab.Homelab(lab)
+    home.standby.stop_agent()
+    home.standby.start_agent(api={"socket": home.standby.kith_socket, "names": ["nas.lan"]}, timeout=60)
+    browser = Browser(home.standby)
+    log_in(browser, home.standby)
+    return home, browser
+
+
+def wait_states(home, browser, **states):
+    """On the page and in `kith status`. Returns the page's order."""
+    def agree():
+        shown = {name: state for state, name in (text.split()[:2] for text in browser.texts(".member"))}
+        status = home.standby.cli("status", check=False).stdout
+        assert shown == states and all(re.search(rf"^ +{name} +{state} ", status, re.M) for name, state in states.items()), (shown, status)
+        return list(shown)
+
+    return wait_for(agree, 120, f"the projects are {states}", every=1)
+
+
+def until_broken(then, **keys):
+    wait = "echo 'the last words'; trap 'exit 0' TERM; until [ -e /data/broken ]; do sleep 0.3; done"
+    limits = {"mem_limit": "24m", "memswap_limit": "24m"}
+    return homelab.service(volumes=["./data:/data"], command=["sh", "-c", f"{wait}; {then}"], **limits | {"restart": "no"} | keys)
+
+
+def run_fragile_projects(home):
+    home.release("registry.home.lan/collaboration/wiki-server:2027.01.10-bookworm", 1)
+    home.up("blog", {"app": homelab.service(), "job": homelab.service(command=["true"], restart="no"),
+                     "cron": homelab.service(command=["sh", "-c", "trap 'exit 1' TERM; while :; do sleep 0.3; done"])})
+    home.up("mail", {"app": until_broken("exit 1")})
+    home.up("notes", {"app": until_broken("rm /data/broken; exec tail /dev/zero", restart="always")})
+    home.up("shop", {"app": until_broken("sleep 13; exit 3", restart="always")})
+    home.up("wiki", {"app": homelab.service(image="registry.home.lan/collaboration/wiki-server:2027.01.10-bookworm"),
+                     "db": until_broken("exec tail /dev/zero")})
+    home.up("zabbix", {"app": until_broken("exit 2") | {"volumes": ["./data:/data", "/:/host:ro"]}})
+    home.protect()
+
+
+def see_points_and_copies(home, browser):
+    browser.click("nav a", "Snapshots")
+    wait_for(lambda: any(re.match(r"wiki \d+ points?, .*\d\d:\d\d on nuc", text) for text in browser.texts(".points")), 120, "points")
+    shoot(browser, "points")
+    browser.click("nav a", "Apps")
+    browser.click(".member a", "wiki")
+
+    def has_facts():
+        word = "synchronous" if home.projects(home.primary)["wiki"]["sync"]["synchronous"] else "asynchronous"
+        assert re.search(rf"Copies {word} .*Restore points \d+ point", browser.texts(".facts")[0]), browser.texts(".facts")
+        return True
+
+    wait_for(has_facts, 60, "the project's page has its copies and points", every=1)
+
+
+def see_failures(home, browser, phone):
+    browser.click("nav a", "Apps")
+    for name in ("mail", "notes", "shop", "wiki", "zabbix"):
+        home.write(f"{name}/data/broken", "")
+    browser.wait_text(".member", "shop-app-1 keeps crashing with status 3", 120)
+    order = wait_states(home, browser, blog="up", mail="down", notes="degraded", shop="degraded", wiki="degraded", zabbix="down")
+    assert order == ["mail", "zabbix", "notes", "shop", "wiki", "blog"], order
+    browser.wait_text(".verdict.bad", "2 of 6 projects are down")
+    for words in ("mail is down, because container mail-app-1 has exited with status 1",
+                  "notes is degraded, because container notes-app-1 was killed for lack of memory",
+                  "shop is degraded, because container shop-app-1 keeps",
+                  "wiki is degraded, because container wiki-db-1 was killed for lack of memory"):
+        wait_for(lambda: words in "".join(phone.unread()), 120, f"an alert says {words!r}", every=1)
+    assert "blog" not in "".join(phone.unread())
+
+
+def see_the_failing_log(browser):
+    browser.click(".member a", "wiki")
+    browser.wait_text("h2", "Logs of wiki-db-1")
+    browser.wait_text(".log", "the last words")
+    shoot(browser, "failing-project")
+    browser.click("nav a", "Apps")
+
+
+def failures_outlast_a_move_and_end_with_a_repair(home, browser):
+    for name in ("shop", "wiki", "zabbix"):
+        home.file(home.primary, f"{name}/data/broken").unlink()
+    home.run(home.primary, "docker restart shop-app-1 notes-app-1 zabbix-app-1")
+    wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
+    home.run(home.primary, "kith move --all --yes nuc")
+    wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
+    home.compose("wiki", "stop", home.standby)
+    home.run(home.standby, "rm mail/data/broken; docker start mail-app-1")
+    wait_states(home, browser, blog="up", mail="up", notes="up", shop="up", wiki="stopped", zabbix="up")
+    assert "container_failing" not in [fault["code"] for fault in home.standby.kith.get("/kith/v1/faults")]
+
+
+@case(agents=False, names=("nas", "nuc"), seconds=900, needs=(chromium, versions.compose, outside.programs), patient=True)
+def a_container_that_fails_shows_alike_on_the_page_in_status_and_in_an_alert(lab):
+    home, browser = watch_homelab(lab)
+    run_fragile_projects(home)
+    phone = Phone(home.primary, "10s")
+    home.compose("blog", "stop cron")
+    browser.wait_text(".member", "cron lab:1 stopped")
+    wait_states(home, browser, **dict.fromkeys(("blog", "mail", "notes", "shop", "wiki", "zabbix"), "up"))
+    see_points_and_copies(home, browser)
+    see_failures(home, browser, phone)
+    shoot(browser, "failing")
+    see_the_failing_log(browser)
+    failures_outlast_a_move_and_end_with_a_repair(home, browser)
+    assert not browser.errors, browser.errors
+
+
+def reload_during_a_move_that_fails(home, browser):
+    home.file(home.primary, "fixed/data/film").write_bytes(os.urandom(60 << 20))
+    browser.wait_text(".member", "remain to be copied", 60)
+    browser.click("button", "Move the projects of nas")
+    confirm(browser, "Move")
+    browser.reload()
+    browser.wait_text(".protection", "Under way")
+    home.standby.docker("network", "create", "--subnet=172.27.0.0/16", "own")
+    browser.wait_text(".protection [role=alert]", "172.27.0.0/16", 120)
+    shoot(browser, "move-failed")
+
+
+def move_without_the_project_that_cannot_follow(home, browser):
+    browser.click("button", "Move the projects of nas")
+    browser.wait_text("dialog", "fixed stays on nas and does not run, because nuc could not run it")
+    shoot(browser, "move-leaves")
+    confirm(browser, "Move the others")
+    wait_states(home, browser, fixed="down", wiki="up")
+    assert homelab.running(home.standby) == {"wiki-app-1"} and not browser.texts(".protection [role=alert]")
+
+
+def drain_the_primary(home, browser):
+    home.run(home.primary, "kith move --all --yes nas")
+    home.standby.docker("network", "rm", "own")
+    home.wait_protected(home.primary, "fixed", "wiki")
+    open_host(browser, "nas")
+    browser.click("button", "Drain")
+    browser.wait_text("dialog", "The projects of nas (fixed, wiki) move to nuc with all of their writes. They restart.")
+    shoot(browser, "drain")
+    confirm(browser, "Drain")
+    browser.click("nav a", "Apps")
+    seen = set()
+
+    def has_moved():
+        seen.update(browser.texts("h1"), browser.texts(".verdict.bad, .note.bad"))
+        return "Both projects are up on nuc, away from nas" in seen
+
+    wait_for(has_moved, 120, "the projects run on nuc", every=0.2)
+    assert "2 of 2 projects are moving" in seen and not any("down" in text or "not run" in text for text in seen), seen
+
+
+def read_times_in_one_zone(home, browser):
+    """Kathmandu is 5:45 ahead of UTC."""
+    browser.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kathmandu")
+    browser.reload()
+    began = time.time()
+    home.cut_power(home.primary)
+    browser.wait_text(".note", "nas went down at", 180)
+    minutes = {time.strftime("%H:%M", time.gmtime(at + 345 * 60)) for at in range(int(began) - 60, int(time.time()) + 1)}
+    page = browser.texts("main")[0]
+    assert re.search(r"nas went down at [^.]*?(\d\d:\d\d)", page)[1] in minutes and "UTC" not in page, (minutes, page)
+    assert re.search(r"\d\d:\d\d", browser.texts(".events time")[0])[0] in minutes
+
+
+def filter_the_history(browser):
+    browser.click("nav a", "History")
+    browser.wait_text(".incident", "wiki")
+    browser.click("input", "Filter incidents")
+    browser.press(*"wiki ")
+    for _ in ("typed", "reloaded"):
+        browser.wait_text(".incident", "wiki")
+        assert browser.js("document.querySelector('input').value") == "wiki "
+        assert all("wiki" in text for text in browser.texts(".incident"))
+        browser.reload()
+
+
+@case(agents=False, names=("nas", "nuc"), seconds=900, needs=(chromium, versions.compose), patient=True)
+def moves_and_a_drain_of_a_protected_host_say_what_happens_also_after_a_reload(lab):
+    lab["nas"].write_config(volumes={"bandwidth_mbit": 8})
+    home, browser = watch_homelab(lab)
+    home.up("fixed", {"app": homelab.site(8001)}, networks={"default": {"ipam": {"config": [{"subnet": "172.27.0.0/16"}]}}})
+    slow_stop = ["sh", "-c", "trap 'sleep 6; exit 0' TERM; while :; do sleep 0.3; done"]
+    home.up("wiki", {"app": homelab.site(8002, command=slow_stop)})
+    home.protect()
+    reload_during_a_move_that_fails(home, browser)
+    move_without_the_project_that_cannot_follow(home, browser)
+    drain_the_primary(home, browser)
+    read_times_in_one_zone(home, browser)
+    filter_the_history(browser)
+    assert not browser.errors, browser.errors
+
+
+def scale_what_has_changed(lab, browser):
+    open_service(browser, "web")
+    browser.click("button", "Scale")
+    browser.wait_text("dialog", "Replicas")
+    browser.press("3")
+    lab["nas"].kith_docker("service", "scale", "-d", "blog_web=2")
+    browser.click("dialog button", "Scale")
+    browser.wait_text("dialog", "was changed in the meantime. Check it, and try again It now has 2 replicas")
+    shoot(browser, "scale-changed")
+    confirm(browser, "Scale")
+    wait_each_once(lab, "blog_web", 3, 60)
+
+
+def reload_during_the_move_of_a_task(lab, browser):
+    (source,) = slots(lab, "blog_db")[1]
+    (container,) = containers(lab, "blog_db")
+    lab[source].docker("exec", container, "dd", "if=/dev/urandom", "of=/data/rows", "bs=1M", "count=16")
+    target = lab.others(source)[0].name
+    open_service(browser, "db")
+    browser.click("button", "Move blog_db.1")
+    confirm(browser, "Move")
+    browser.reload()
+    browser.wait_text(".note", f"Moving blog_db.1 to {target}. Copied")
+    for _ in ("watched", "reloaded"):
+        browser.wait_text(".note", f"blog_db.1 has moved to {target}", 90)
+        browser.reload()
+
+
+def check_for_updates(lab, browser, registry):
+    def lookups():
+        return sum(registry.count(host, "/v2/app/manifests/latest HTTP") for host in lab)
+
+    push(lab["nuc"], "2")
+    before, begun = lookups(), len(browser.requests)
+    browser.click("nav a", "Apps")
+    browser.wait_text(".updates", "Not checked yet")
+    wait_for(lambda: browser.texts("h1") and sum(url.endswith("/updates") for url in browser.requests[begun:]) > 2, 30, "three polls")
+    assert lookups() == before
+    browser.click("button", "Check now")
+    browser.wait_text(".update", f"blog_web newer image {APP}", 60)
+    asked = lookups()
+    browser.reload()
+    browser.wait_text(".updates", "1 update available")
+    assert lookups() == asked > before
+    shoot(browser, "updates")
+
+
+def open_snapshots_while_the_repository_hangs(host, browser, server):
+    host.cli("snapshot", "setup", "--env-file", server.env_file(), "--at", "0 3 29 2 *", timeout=120)
+    host.cli("snapshot", "create", "blog", timeout=180)
+    browser.click("nav a", "Snapshots")
+    browser.wait_text(".stored", "complete", 60)
+    (first,) = browser.texts(".stored code")
+    browser.click("nav a", "Apps")
+    host.cli("snapshot", "create", "blog", timeout=180)
+    server.hang(True)
+    browser.reload()
+    browser.click("nav a", "Snapshots")
+    browser.wait_text(".listing", f"Reading the repository {server.url()}")
+    browser.wait_text(".note", f"The repository {server.url()} cannot be read: no answer within 45 s. This list is from", 90)
+    assert browser.texts(".stored code") == [first]
+    shoot(browser, "snapshots-hang")
+    server.hang(False)
+    browser.click("button", "Try again")
+    wait_for(lambda: len(browser.texts(".stored")) == 2 and not browser.texts(".note"), 25, "the new list", every=0.5)
+
+
+@case(agents=False, names=("nas", "nuc"), seconds=700, images=("restic",), needs=(chromium, outside.programs), patient=True)
+def a_changed_service_a_tasks_move_updates_and_a_hung_repository_show_as_they_are(lab):
+    nas, browser, registry = lab["nas"], start(lab, volumes={"bandwidth_mbit": 8}), Registry(lab, public=True)
+    push(nas, "1")
+    deploy(nas, "blog_web", APP, "--no-resolve-image")
+    deploy(nas, "blog_db", lab.image, "--no-resolve-image", "--mount=src=blog_db,dst=/data")
+    log_in(browser, nas)
+    browser.wait_text("h1", "Both services are up", 90)
+    scale_what_has_changed(lab, browser)
+    reload_during_the_move_of_a_task(lab, browser)
+    check_for_updates(lab, browser, registry)
+    open_snapshots_while_the_repository_hangs(nas, browser, outside.RestServer(lab))
+    assert not browser.errors, browser.errors

@@ -1,11 +1,11 @@
-import { useState } from "preact/hooks";
 import { usePoll } from "../poll";
+import { useFilter } from "../route";
 import type { ClusterEvent } from "../types";
 import { Card, contains, EventList, Progress, Search, useFirst } from "../widgets";
 
 export function Events({ self }: { self: string }) {
   const polled = usePoll<ClusterEvent[]>("events", 2000);
-  const [wanted, setWanted] = useState("");
+  const [wanted, setWanted] = useFilter();
   const matching = (polled.data ?? []).filter((event) =>
     contains(`${event.type} ${event.summary || event.text}`, wanted),
   );

@@ -1,7 +1,7 @@
 // The incidents of the last year, as `kith history` lists them.
 
-import { useState } from "preact/hooks";
 import { usePoll } from "../poll";
+import { useFilter } from "../route";
 import type { Status } from "../status";
 import { clock, duration, sentence } from "../text";
 import type { Incident, Outage } from "../types";
@@ -57,7 +57,7 @@ function Row({ incident }: { incident: Incident }) {
 
 export function HistoryPage() {
   const polled = usePoll<Incident[]>("history", 3000);
-  const [wanted, setWanted] = useState("");
+  const [wanted, setWanted] = useFilter();
   const matching = (polled.data ?? []).filter(({ summary, outages }) =>
     contains([summary, ...outages.map(({ name }) => name)].join(" "), wanted),
   );

@@ -159,7 +159,7 @@ export function HostPage({ state, host, guarded }: Props & { host: Host }) {
       <div class="title">
         <h1>{host.name}</h1>
         <Badge status={hostStatus(host)} />
-        <HostActions host={host} />
+        <HostActions host={host} hosts={state.hosts} guarded={guarded} />
       </div>
       {host.state === "engine down" && <Note tone="bad">Docker does not answer. {host.docker_error}</Note>}
       <Facts

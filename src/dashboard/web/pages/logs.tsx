@@ -3,6 +3,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { messageOf, request } from "../api";
 import { LogDecoder, type LogLine } from "../log_decoder";
 import { useVisible } from "../poll";
+import { useFilter } from "../route";
 import { clock } from "../text";
 import { Card, contains, Note, Search } from "../widgets";
 
@@ -74,7 +75,7 @@ type Props = {
 
 export function Logs({ title, path, sources, ended }: Props) {
   const [paused, setPaused] = useState(false);
-  const [wanted, setWanted] = useState("");
+  const [wanted, setWanted] = useFilter();
   const visible = useVisible();
   const { lines, problem } = useLog(path, visible && !paused);
   const view = useRef<HTMLDivElement>(null);

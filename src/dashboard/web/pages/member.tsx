@@ -1,5 +1,6 @@
 // The page of one project of a protected host.
 
+import { useRef } from "preact/hooks";
 import { projectLinks } from "../app_link";
 import { fresh } from "../poll";
 import { projectLink } from "../route";
@@ -9,6 +10,7 @@ import type { ContainerPort, ProtectedHost, ProtectedProject, State } from "../t
 import { volumeName } from "../volume_names";
 import { Badge, Card, Empty, Facts } from "../widgets";
 import { Logs } from "./logs";
+import { pointsText, usePoints } from "./points";
 import { useProjects } from "./project";
 import { containersOf, lagOf, MemberLinks, MemberNotes, memberRow } from "./protected_host";
 
@@ -29,7 +31,11 @@ export function MemberPage({ state, host, project, container }: Props) {
   const status = memberStatus(project, state.hosts);
   const protection = memberProtection(project, host, state.hosts);
   const containers = containersOf(project, state);
-  const chosen = containers.find((one) => one.name === container) ?? containers[0];
+  // The log stays when its container recovers.
+  const failing = useRef<string>();
+  failing.current ??= containers.find((one) => one.shown.tone === "bad")?.name;
+  const chosen = containers.find((one) => one.name === (container || failing.current)) ?? containers[0];
+  const points = usePoints().data?.projects.find((one) => one.project === host.name && one.member === project.name);
   const lag = lagOf(member);
   const noLogs = withoutLogs(project, state);
   const logs =
@@ -46,7 +52,9 @@ export function MemberPage({ state, host, project, container }: Props) {
         facts={[
           ["Open", projectLinks(project, host, state.hosts).length > 0 && <MemberLinks key="links" {...member} />],
           [status.word === "down" ? "Its data is on" : "Runs on", project.host],
-          ["Lag", lag?.text ?? false],
+          ["Copies", project.sync && (project.sync.synchronous ? "synchronous" : "asynchronous")],
+          ["Lag", !lag?.synchronous && lag?.text],
+          ["Restore points", points && pointsText(points)],
           ["Folder", project.folder],
           ["Copied", project.data.map((name) => volumeName(name, state.anonymous)).join("\n")],
         ]}

@@ -1,6 +1,5 @@
-import { useState } from "preact/hooks";
 import { fresh, type Polled, usePoll } from "../poll";
-import { hostLink, serviceLink } from "../route";
+import { hostLink, serviceLink, useFilter } from "../route";
 import {
   hostStatus,
   isGone,
@@ -19,6 +18,7 @@ import { Causes } from "./causes";
 import { ProjectHeader, Protection, useProjects } from "./project";
 import { HostCard } from "./protected_host";
 import { LastSnapshot, Runs, Safeguards } from "./unattended";
+import { Updates } from "./updates";
 
 const SEARCH_FROM = 12;
 const RISK_WORDS = { no: "no automatic failover", loses_data: "fails over without data", unknown: "may not fail over" };
@@ -133,7 +133,7 @@ function Stack({ title, services, project, state, risks, forecast }: StackProps)
 
 function Stacks({ state, guarded = [], projects, hosted, risks, forecast }: Known & { forecast?: Risks }) {
   const { services } = state;
-  const [wanted, setWanted] = useState("");
+  const [wanted, setWanted] = useFilter();
   const stacks = new Map<string, Service[]>();
   for (const service of services) {
     if (!contains(`${service.name} ${service.stack} ${service.image}`, wanted)) continue;
@@ -244,6 +244,7 @@ export function Overview({ state, guarded: polled, stale }: Props) {
         <div class="column">
           <HostSummary hosts={state.hosts} />
           <Safeguards unattended={state.unattended} />
+          <Updates />
           <Card title="Latest events" aside={<a href="#/events">Show all</a>}>
             <div class="brief">
               <EventList events={state.events} />

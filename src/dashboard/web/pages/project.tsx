@@ -7,9 +7,9 @@ import { Confirm } from "../dialog";
 import { syncRemark, worstLag } from "../lag";
 import { fresh, type Polled, usePoll } from "../poll";
 import { isBehind, isWell, protectionStatus, survivalStatus } from "../status";
-import { listed, sentence, sizeOf } from "../text";
+import { clock, listed, sentence, sizeOf } from "../text";
 import { Ago } from "../times";
-import type { Drill, Primaries, Project, Risks, State } from "../types";
+import type { Drill, Operation, Primaries, Project, Risks, State } from "../types";
 import { volumeName } from "../volume_names";
 import { AppLink, Badge, Bar, Sentence } from "../widgets";
 
@@ -142,6 +142,16 @@ export function DrillError({ drill }: { drill: Drill | null }) {
   );
 }
 
+/** Of the project's last operation, whoever has begun it. The agent keeps that for an hour, and a failure for longer. */
+export function MoveError({ operation }: { operation?: Operation | null }) {
+  if (operation?.kind !== "move" || !operation.error) return null;
+  return (
+    <p class="bad" role="alert">
+      The move of {clock(operation.started_ms)} failed: <Sentence text={operation.error} />
+    </p>
+  );
+}
+
 /** What is under way, or what stands between the project and its protection. */
 function Situation({ project, state }: Props) {
   const { drill, copying, protection } = project;
@@ -157,7 +167,7 @@ function Situation({ project, state }: Props) {
 }
 
 export function Protection({ project, state }: Props) {
-  const { drill, primary, standbys, backlog, away, excluded, shares_with } = project;
+  const { drill, primary, standbys, backlog, away, excluded, shares_with, operation } = project;
   const linked = standbys.length > 0 && [primary, ...standbys].every((name) => isWell(name, state.hosts));
   const lag = linked ? worstLag([project]) : null;
   const remark = syncRemark(project);
@@ -196,7 +206,11 @@ export function Protection({ project, state }: Props) {
           <Sentence text={sentence(remark)} />
         </p>
       )}
+      {operation?.kind === "move" && operation.state === "running" && (
+        <p role="status">Under way: {operation.summary}.</p>
+      )}
       <DrillError drill={drill} />
+      <MoveError operation={operation} />
       {shares_with.length > 0 && <p class="muted">Fails over together with {listed(shares_with)}.</p>}
       {excluded.length > 0 && (
         <p class="muted">

@@ -1,11 +1,12 @@
 // The card of a host that is protected in place.
 
 import { useState } from "preact/hooks";
+import { useMovePreview } from "../actions";
 import { post } from "../api";
 import { projectLinks } from "../app_link";
 import { Confirm } from "../dialog";
 import { type Lag, syncRemark, worstLag } from "../lag";
-import { fresh, usePoll } from "../poll";
+import { fresh } from "../poll";
 import { projectLink } from "../route";
 import {
   containerStatus,
@@ -19,9 +20,9 @@ import {
 } from "../status";
 import { count, sentence, withoutDigest } from "../text";
 import { Ago } from "../times";
-import type { MovePreview, Project, ProtectedHost, ProtectedProject, State } from "../types";
+import type { Project, ProtectedHost, ProtectedProject, State } from "../types";
 import { AppLink, Badge, Bar, Card, Icon, Note, Progress, Sentence } from "../widgets";
-import { DrillButton, DrillError, DrillSteps, HostsOfRole, LastDrill } from "./project";
+import { DrillButton, DrillError, DrillSteps, HostsOfRole, LastDrill, MoveError } from "./project";
 import { LastSnapshot } from "./unattended";
 
 const LINKS_IN_ROW = 2;
@@ -59,14 +60,19 @@ export function MemberLinks({ host, state, project, most }: MemberProps & { most
 }
 
 /** Why it is not well, and how far its copy has come. */
-export function MemberNotes({ project, row }: MemberProps) {
+export function MemberNotes({ state, project, row }: MemberProps) {
   const { findings, behind, backlog } = project;
   // A finding about one that stays behind has its reason, and one about its lag has the backlog.
   const untold = (text: string) => text && !findings.some((finding) => finding.text.includes(text));
   const waits =
-    behind && project.state === "down" ? [`It is not protected, so it waits for ${project.host || "its host"}`] : [];
+    behind && project.state === "down" && !isWell(project.host, state.hosts)
+      ? [`It is not protected, so it waits for ${project.host || "its host"}`]
+      : [];
   const more = [behind, backlog, syncRemark(project)].filter(untold);
-  const notes = [...waits, ...findings.map((finding) => finding.text), ...more];
+  const failures = project.containers.flatMap(({ name, failure }) =>
+    behind && failure ? `container ${name} ${failure}` : [],
+  );
+  const notes = [...waits, ...failures, ...findings.map((finding) => finding.text), ...more];
   return (
     <>
       {notes.length > 0 && (
@@ -91,7 +97,9 @@ export function containersOf(project: ProtectedProject, state: State) {
       container.service && project.containers.filter((one) => one.service === container.service).length === 1
         ? container.service
         : container.name,
-    shown: containerStatus(well && container.state ? container : { ...container, state: absent }),
+    shown: containerStatus(
+      well && container.state ? container : { ...container, state: absent, failure: well ? container.failure : "" },
+    ),
   }));
 }
 
@@ -134,27 +142,20 @@ function moveTargets(host: ProtectedHost, state: State): string[] {
   return state.hosts.filter((one) => takesTasks(one) && one.name !== host.runs_on).map((one) => one.name);
 }
 
-function HostMoveDialog({
-  host,
-  state,
-  onBegun,
-  onClose,
-}: Props & { onBegun: (id: string) => void; onClose: () => void }) {
+function HostMoveDialog({ host, state, onClose }: Props & { onClose: () => void }) {
   const targets = moveTargets(host, state);
   const [chosen, setChosen] = useState(
     [host.home, ...host.standbys, ...targets].find((name) => targets.includes(name)),
   );
-  const path = `protected/${host.name}/move`;
-  const polled = usePoll<MovePreview>(chosen ? `${path}?${new URLSearchParams({ to: chosen })}` : null, 2000);
+  const polled = useMovePreview(host, chosen);
   const preview = fresh(polled);
-  const run = async () => {
-    const [id = ""] = await post<string[]>(path, { to: chosen ?? "", version: preview?.version ?? "" });
-    onBegun(id);
-  };
+  const run = () => post(`protected/${host.name}/move`, { to: chosen ?? "", version: preview?.version ?? "" });
+  const leaves = preview?.leaves ?? [];
+  const unprotected = host.projects.filter((project) => project.behind && project.host !== chosen);
   return (
     <Confirm
       title={`Move the projects of ${host.home}`}
-      verb={preview?.discards ? "Discard those writes and move" : "Move"}
+      verb={preview?.discards ? "Discard those writes and move" : leaves.length > 0 ? "Move the others" : "Move"}
       disabled={!preview}
       run={run}
       onClose={onClose}
@@ -177,8 +178,21 @@ function HostMoveDialog({
       ))}
       {preview && !preview.discards && isWell(host.runs_on, state.hosts) && (
         <p>
-          kith copies their data, stops them on {host.runs_on}, and starts them on {chosen} with all of their writes.{" "}
-          <b>Every project restarts.</b>
+          kith stops the projects on {host.runs_on}, and starts {leaves.length > 0 ? "the others" : "them"} on {chosen}{" "}
+          with all of their writes.{" "}
+          <b>
+            {leaves.length > 0 ? `Those restart, and ${leaves.join(", ")} will be down.` : "Every project restarts."}
+          </b>
+        </p>
+      )}
+      {unprotected.map((project) => (
+        <p key={project.name}>
+          {project.name} stays on {project.host}, because it is not protected.
+        </p>
+      ))}
+      {host.excluded.length > 0 && chosen !== host.home && (
+        <p>
+          Not copied, so the projects find what {chosen} has there: {host.excluded.join(", ")}.
         </p>
       )}
       <p class="muted">The move goes on if you close this page.</p>
@@ -206,11 +220,9 @@ function Outlook({ host: { outlook, risks, last_failover } }: { host: ProtectedH
 /** `row`: the host in GET /kith/v1/projects, which has its drill and its last operation. */
 function Summary({ host, state, row, lag }: Props & { row?: Project; lag: Lag | null }) {
   const [moving, setMoving] = useState(false);
-  const [begun, setBegun] = useState("");
   const { home, runs_on, standbys, operation, excluded } = host;
   const drill = row?.drill ?? null;
   const drilling = drill?.result === "running";
-  const moveError = row?.operation?.id === begun && row.operation.error;
   return (
     <div class="protection">
       <div class="figures">
@@ -244,16 +256,12 @@ function Summary({ host, state, row, lag }: Props & { row?: Project; lag: Lag | 
           {row && <DrillButton project={row} state={state} home={home} />}
         </div>
       </div>
-      {moving && <HostMoveDialog host={host} state={state} onBegun={setBegun} onClose={() => setMoving(false)} />}
+      {moving && <HostMoveDialog host={host} state={state} onClose={() => setMoving(false)} />}
       {drill && drilling && <DrillSteps drill={drill} />}
       {!drilling && operation && <p role="status">Under way: {operation}.</p>}
       {!drilling && <Outlook host={host} />}
       <DrillError drill={drill} />
-      {moveError && (
-        <p class="bad" role="alert">
-          The move failed: <Sentence text={moveError} />
-        </p>
-      )}
+      <MoveError operation={row?.operation} />
       {excluded.length > 0 && <p class="muted">Not copied: {excluded.join(", ")}</p>}
     </div>
   );

@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
-import { MoveDialog, MoveReport, ServiceActions } from "../actions";
+import { MoveDialog, MoveReport, ServiceActions, useMove } from "../actions";
 import { usePoll } from "../poll";
 import { hostLink, serviceLink } from "../route";
 import { serviceStatus, taskStatus } from "../status";
 import { clock, taskName, withoutDigest } from "../text";
-import type { Host, MoveBegun, Risks, Service, ServiceDetail, State, Task } from "../types";
+import type { Host, Risks, Service, ServiceDetail, State, Task } from "../types";
 import { Badge, Card, Empty, Facts, Note, Progress, Rollout, Sentence, useFirst } from "../widgets";
 import { Logs } from "./logs";
 import { Runs } from "./unattended";
@@ -48,7 +48,7 @@ function TaskList({ tasks, hosts, onMove }: { tasks: Task[]; hosts: Host[]; onMo
 
 function Tasks({ state, service, history }: { state: State; service: Service; history: Task[] }) {
   const [moving, setMoving] = useState<Task>();
-  const [move, setMove] = useState<MoveBegun>();
+  const [move, setMove] = useMove(service);
   const current = state.tasks.filter((task) => task.service === service.name);
   const ids = new Set(current.map((task) => task.id));
   const earlier = history
@@ -56,7 +56,7 @@ function Tasks({ state, service, history }: { state: State; service: Service; hi
     .sort((a, b) => b.since - a.since);
   return (
     <>
-      {move && <MoveReport move={move} state={state} />}
+      {move && <MoveReport move={move} state={state} onChange={setMove} />}
       <Card title="Current tasks">
         <TaskList tasks={current} hosts={state.hosts} onMove={service.mode === "replicated" ? setMoving : undefined} />
       </Card>

@@ -1,14 +1,15 @@
 // The snapshots in the repository, by project.
 
+import { useEffect } from "preact/hooks";
+import { post } from "../api";
 import { usePoll } from "../poll";
 import type { Status } from "../status";
 import { clock, count, size } from "../text";
-import type { StoredSnapshot, Unattended } from "../types";
-import { Badge, Card, Empty, Progress, Sentence, useFirst } from "../widgets";
+import type { Kept, StoredSnapshot, Unattended } from "../types";
+import { Badge, Card, Empty, Note, Progress, Refresh, Sentence, useFirst } from "../widgets";
+import { RestorePoints } from "./points";
 import { CLUSTER_PROJECT, LastSnapshot, SNAPSHOT_HINT } from "./unattended";
 
-/** Each listing runs restic, and some storage charges for its requests. A new snapshot causes one at once. */
-const LIST_EVERY_MS = 600_000;
 const FIRST_ROWS = 5;
 const KINDS = { scheduled: "scheduled", manual: "taken by hand", deploy: "before a deploy" };
 
@@ -62,16 +63,47 @@ function OfProject({ project, snapshots, unattended }: Props & { project: string
   );
 }
 
+/** Where the list is from, and how old it is. */
+function Listing({ kept: { source, rows, read_ms, reading, error } }: { kept: Kept<StoredSnapshot> }) {
+  const age = rows && `This list is from ${clock(read_ms)}.`;
+  if (!error)
+    return (
+      <p class="muted listing">
+        {reading ? "Reading the repository" : "Repository:"} <code>{source}</code>
+        {reading ? "…" : "."} {age}
+      </p>
+    );
+  return (
+    <Note tone="bad">
+      <p>
+        The repository <code>{source}</code> cannot be read: {error.replace(/\.$/, "")}. {age}
+      </p>
+      <Refresh path="snapshots" label={reading ? "Trying again…" : "Try again"} busy={reading} />
+    </Note>
+  );
+}
+
+/** The agent keeps the list, and decides when to read the repository again. */
 function Repository({ unattended }: Props) {
-  const newest = Math.max(0, ...unattended.snapshots.map((one) => Date.parse(one.last_success ?? "") || 0));
-  const polled = usePoll<StoredSnapshot[]>(`snapshots?newest=${newest}`, LIST_EVERY_MS);
-  if (!polled.data) return <Progress of={polled} />;
-  const snapshots = [...polled.data].reverse();
+  const polled = usePoll<Kept<StoredSnapshot>>("snapshots", 2000);
+  const opened = !!polled.data;
+  useEffect(() => {
+    // If this fails, the list still has its time.
+    if (opened) post("snapshots").catch(() => {});
+  }, [opened]);
+  const head = (
+    <>
+      <Progress of={polled} />
+      {polled.data && <Listing kept={polled.data} />}
+    </>
+  );
+  if (!polled.data?.rows) return head;
+  const snapshots = [...polled.data.rows].reverse();
   const projects = [...new Set([...unattended.snapshots, ...snapshots].map((one) => one.project))];
   projects.sort((a, b) => Number(a === CLUSTER_PROJECT) - Number(b === CLUSTER_PROJECT) || a.localeCompare(b));
   return (
     <>
-      <Progress of={polled} />
+      {head}
       <p class="muted">
         <Sentence text="To restore one, run `kith snapshot restore PROJECT ID`." />
       </p>
@@ -100,6 +132,7 @@ export function SnapshotsPage({ unattended }: Props) {
       ) : (
         <Repository unattended={unattended} />
       )}
+      <RestorePoints />
     </>
   );
 }
