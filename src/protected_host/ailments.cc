@@ -10,7 +10,7 @@ namespace {
 constexpr const char* kOutOfMemory = "was killed for lack of memory";
 /// Docker reports a kill for memory and the exit that it causes in either order.
 constexpr int64_t kSameKillMs = 5000;
-constexpr int kTerminated = 143;
+constexpr int kSigtermStatus = 143;
 
 }  // namespace
 
@@ -86,7 +86,7 @@ std::string Ailments::last_failure(const Inspected& container, const UnitProject
   // The other statuses can also be those of an earlier power cut or fencing on this host.
   const auto course = courses_.find(container.id);
   const bool watched = stayed_down || (course != courses_.end() && course->second.ran);
-  if (!container.crashed && (!watched || container.exit_code == kTerminated)) return {};
+  if (!container.crashed && (!watched || container.exit_code == kSigtermStatus)) return {};
   return "has exited with status " + std::to_string(container.exit_code);
 }
 
