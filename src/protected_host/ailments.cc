@@ -76,11 +76,12 @@ std::optional<Ailment> Ailments::of(const Inspected& container) const {
 
 std::string Ailments::last_failure(const Inspected& container, const UnitProject& before) const {
   const auto ailment = before.not_up.find(container.name);
-  const bool stayed_down = ailment != before.not_up.end() && ailment->second == Ailment::kStopped &&
-                           before.failures.contains(container.name);
+  const bool had_failed = before.failures.contains(container.name);
+  const bool stayed_down =
+      had_failed && ailment != before.not_up.end() && ailment->second == Ailment::kStopped;
   // It has failed on another host, and a takeover does not start it.
   if (container.state == Inspected::State::kCreated)
-    return stayed_down ? before.failures.at(container.name) : "";
+    return had_failed ? before.failures.at(container.name) : "";
   if (container.was_stopped != false || container.exit_code == 0) return {};
   if (container.out_of_memory) return kOutOfMemory;
   // The other statuses can also be those of an earlier power cut or fencing on this host.
@@ -102,6 +103,9 @@ std::map<std::string, std::string> Ailments::failures(std::span<const Container>
   std::map<std::string, std::string> out;
   for (const Container& one : recorded) {
     const Inspected* seen = docker.find(one.id);
+    // After a takeover, its container may not have been created yet.
+    if (seen == nullptr && !one.wanted && before.failures.contains(one.name))
+      out[one.name] = before.failures.at(one.name);
     if (seen == nullptr) continue;
     std::string failure;
     if (seen->active() && courses_.contains(one.id))

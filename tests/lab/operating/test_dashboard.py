@@ -723,9 +723,11 @@ def reload_during_a_move_that_fails(home, browser):
     confirm(browser, "Move")
     browser.reload()
     browser.wait_text(".protection", "Under way")
-    home.standby.docker("network", "create", "--subnet=172.27.0.0/16", "own")
-    browser.wait_text(".protection [role=alert]", "172.27.0.0/16", 120)
+    home.run(home.primary, "kith operation cancel -p nas")
+    browser.wait_text(".protection [role=alert]", "it was cancelled", 120)
     shoot(browser, "move-failed")
+    home.wait_protected(home.primary, timeout=240)
+    home.standby.docker("network", "create", "--subnet=172.27.0.0/16", "own")
 
 
 def move_without_the_project_that_cannot_follow(home, browser):

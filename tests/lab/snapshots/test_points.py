@@ -244,8 +244,9 @@ def each_point_of_a_busy_database_has_the_rows_of_its_time(lab):
                 rig.run(rig.primary, "docker exec postgres-db-1 psql -U postgres -c 'vacuum full'")
 
 
-@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, long=True, alone=True, disk_mb=26000, seconds=300)
+@case(hosts=2, needs=(versions.compose,), agents=False, patient=True, long=True, alone=True, disk_mb=36000, seconds=300)
 def a_rewritten_file_of_10_gb_costs_its_points_and_not_the_copy(lab):
+    """The round itself needs twice that room on the standby."""
     home = Shop(lab)
 
     def rewrite(word):
