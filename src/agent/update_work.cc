@@ -95,10 +95,12 @@ class UpdateJob {
     for (const StorageItem& item : order_.written) {
       for (const std::string& what : last.left_out)
         if (what.starts_with(item.text() + ": ")) return fail("it leaves out " + what);
-      // It may lie inside another mount.
-      if (const std::string pattern = exclusion_of(item, texts_at(*setting, "exclude"), {}).whole;
-          !pattern.empty())
-        return fail("it leaves out " + item.text() + ": --exclude " + pattern);
+      // It may lie deep inside another mount.
+      for (StorageItem part = item; !part.name.empty();
+           part.name.resize(part.name.starts_with('/') ? part.name.rfind('/') : 0))
+        if (const std::string pattern = exclusion_of(part, texts_at(*setting, "exclude"), {}).whole;
+            !pattern.empty())
+          return fail("it leaves out " + item.text() + ": --exclude " + pattern);
     }
     return last.id;
   }

@@ -266,8 +266,10 @@ int update_projects(const AgentClient& agent, const std::vector<std::string>& na
   for (const auto& [key, own] : projects) {
     const std::string& name = key.first;
     const auto newer = newer_images(name, own);
-    const bool is_named = std::ranges::count(names, name) != 0 ||
-                          std::ranges::count(names, text_at(own.front(), "service")) != 0;
+    const bool is_named =
+        std::ranges::count(names, name) != 0 || std::ranges::any_of(own, [&](const Json& row) {
+          return std::ranges::count(names, text_at(row, "service")) != 0;
+        });
     const char* retry = is_named && !choice.unattended ? "&retry=1" : "";
     const Status done = !newer ? fail(newer.error())
                         : newer->empty()

@@ -150,7 +150,7 @@ Status spare_repositories(Swap& swap) {
     std::erase(path, '\\');
     const std::string folder = swap.place + "/" + path;
     if (!replaces(swap.selection(), swap.item.name + "/" + path) ||
-        !name_exists(folder + "/keys") || !name_exists(folder + "/config"))
+        access((folder + "/keys").c_str(), F_OK) != 0 || !name_exists(folder + "/config"))
       continue;
     if (!is_rest(swap.item) || swap.pieces.empty())
       return fail(ErrorCode::kInvalid,

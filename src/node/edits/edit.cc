@@ -196,6 +196,13 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
     return fail(ErrorCode::kConflict, std::string(kOutOfSequence));
   if (edit.rollback && old->previous_json.empty())
     return fail(ErrorCode::kInvalid, "service " + old->id + " does not have a previous spec");
+  // After a restore, that spec also has the image whose data is gone.
+  if (const auto previous = edit.rollback ? parse_service_spec(old->previous_json) : fail("");
+      previous && previous->labels.contains(kStoppedLabel) && is_stopped(*previous) &&
+      !is_stopped(old->spec))
+    return fail(ErrorCode::kInvalid, "service " + old->name +
+                                         " has no update to roll back: its last change was a start "
+                                         "or a restore. Deploy the version that you want");
   const std::string posted = with_kept_unit_image(edit.spec_json, *old);
   auto next = with_free_ports(
       without_outdated_ends(

@@ -102,7 +102,8 @@ std::vector<Symptom> operation_symptoms(const Operations& operations,
                      .host = one.owner_name,
                      .project = one.project});
     // A service that has rolled back has a warning of its own.
-    if (one.rolled_back() && one.update.stopped && operations.now.ms - one.written.ms < kUndoneUpdateShowsMs &&
+    if (one.rolled_back() && one.update.stopped &&
+        operations.now.ms - one.written.ms < kUndoneUpdateShowsMs &&
         operations.last_update(one.project, one.update.member) == &one)
       out.push_back(undone_update(one));
     if (one.state == Operation::State::kFailed && still_harms(one, health))

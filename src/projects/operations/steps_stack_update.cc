@@ -109,10 +109,14 @@ WatchedContainer watched_service(const ServiceDoc& doc, const ServiceHealth& hea
   out.reason = health.reason;
   bool has_failed_before = false;
   bool fails_check = false;
+  const TaskRecord* ended = nullptr;  // the latest
   for (const TaskRecord& task : tasks_of(doc, turn.view.tasks)) {
     if (task.generation != doc.generation || is_scheduled(doc.spec)) continue;
     has_failed_before = has_failed_before || (present(task) && task.failures != 0);
     fails_check = fails_check || (present(task) && task.failing_check);
+    if (task.state > TaskState::kRunning && task.since >= turn.operation.update.started &&
+        (ended == nullptr || task.since > ended->since))
+      ended = &task;
     if (out.runs && !is_job(doc.spec) && has_just_crashed(task, turn))
       out.restarting = true, out.reason = doc.name + " has failed: " + task.error;
   }
@@ -120,6 +124,14 @@ WatchedContainer watched_service(const ServiceDoc& doc, const ServiceHealth& hea
   if (fails_check && !has_failed_before)
     out.runs = true, out.restarting = false, out.health = "unhealthy";
   if (out.restarting) out.exit_code = out.restarts = 1;
+  // Such as a worker that ends after each run, and is restarted.
+  if (!out.runs && health.state != ServiceState::kCompleted && ended != nullptr &&
+      ended->state == TaskState::kComplete && !is_job(doc.spec)) {
+    out.restarting = true;
+    out.exit_code = 0;
+    out.restarts = static_cast<int>(ended->failures);
+    out.started_ms = doc.updated.ms;
+  }
   if (out.reason.ends_with('.')) out.reason.pop_back();
   return out;
 }
@@ -177,7 +189,10 @@ Next advance(const FetchImages& /*step*/, Turn& turn) {
     pulled.old_images.insert(image_of_service({.service = doc.name, .image = image_key(doc)}));
     if (!is_stopped(doc.spec))
       pulled.replicas[doc.name] = health.state == ServiceState::kCompleted ? 0 : 1;
-    if (health.problem == ServiceProblem::kNone || has_recovered(doc, health)) continue;
+    // One that keeps its image may only be between two crashes.
+    if (health.problem == ServiceProblem::kNone ||
+        (has_recovered(doc, health) && order.pins.contains(doc.name)))
+      continue;
     pulled.ailing.insert(doc.name);
     if (order.backup != UpdateOrder::Backup::kNeedless)
       turn.operation.add_note("warning: " + doc.name + " is failing already, so it is not watched");

@@ -284,10 +284,7 @@ Next advance(const RestoreBackup& /*step*/, Turn& turn) {
     for (const std::string& note : restore->notes) operation.add_note(note);
     return Done{};
   }
-  if (restore != nullptr && turn.view.operations.live(*restore)) {
-    memory.failing_since = kNever;
-    return Wait{restore->doing};
-  }
+  if (restore != nullptr && turn.view.operations.live(*restore)) return Wait{restore->doing};
   if (turn.answer)
     memory.refused = *turn.answer ? "" : turn.answer->error().message;
   else if (restore != nullptr && !restore->error.empty() && memory.refused.empty())
@@ -301,7 +298,7 @@ Next advance(const RestoreBackup& /*step*/, Turn& turn) {
   // The standby that has just returned gets its own time.
   if (all_up && memory.cursor != 0) memory.failing_since = kNever;
   memory.cursor = all_up ? 0 : 1;
-  if (turn.lasted(memory.failing_since) >= limit && !memory.refused.empty())
+  if (!memory.refused.empty() && turn.lasted(memory.failing_since) >= limit)
     return Fail{"the new version stays, because its data could not be restored: " + memory.refused +
                 (all_up ? "" : way_back_text(operation.update) + ", once the standby is back")};
   if (memory.asked && turn.since(*memory.asked) < kBetweenTries) return Wait{memory.refused};

@@ -280,7 +280,8 @@ class Stack(Shop):
         self.publish(1)
         self.publish(0, image=BASE)
         app = service(PROGRAM, image=APP, depends_on=["db"], volumes=["data:/data", "rows:/rows"], **{"ports": ["8001:8001"], **app})
-        self.write("shop/compose.yaml", json.dumps({"services": {"db": service(image=BASE), "app": app}, "volumes": {"rows": {}, "data": {}}}))
+        services = {"db": service(image=BASE), "app": app}
+        self.write("shop/compose.yaml", json.dumps({"services": services, "volumes": {"rows": {}, "data": {}}}))
         if begin:
             self.run(self.primary, f"cd shop; kith {begin}" + f" --yes --address {self.floating}" * (begin == "protect"))
         self.address = self.floating if begin == "protect" else self.primary.address
@@ -319,6 +320,7 @@ def a_stack_with_a_standby_goes_back_to_its_point(lab):
         home.wait_copied()
         home.fail_once(number, fault, log)
     assert "has been undone before" in home.run(home.primary, "kith update --all")
+    assert "no update to roll back" in home.refused(home.primary, "docker -H unix://$KITH_SOCKET service rollback -d shop_app")
 
     home.wait_copied()
     home.publish(3)
@@ -333,8 +335,8 @@ def a_stack_with_a_standby_goes_back_to_its_point(lab):
 @case(hosts=2, agents=False, patient=True, images=("restic",), needs=(outside.programs,), seconds=900)
 def a_stack_without_a_standby_asks_or_uses_a_snapshot(lab):
     home = Stack(lab, "deploy", ports=[], deploy={"labels": {"traefik.http.routers.shop.rule": "Host(`shop.test`)"}})
-    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --no-resolve-image --name proxy --network shop_default -p 80:80 "
-                           "lab:1 nc -ll -p 80 -e nc shop_app 8001")
+    home.run(home.primary, "docker -H unix://$KITH_SOCKET service create -q --no-resolve-image --name proxy --network shop_default "
+                           "-p 80:80 lab:1 nc -ll -p 80 -e nc shop_app 8001")
     home.wait_page(80, "version 1", address=home.address)
     home.publish(2, "PORT=9000")
     said = home.refused(home.primary, "kith update shop </dev/null")
@@ -425,20 +427,21 @@ def a_stack_of_docker_s_client_is_judged_by_its_tasks_and_keeps_what_it_reads(la
     spec = json.loads(home.file(home.primary, "shop/compose.yaml").read_text())
     app = spec["services"].pop("app")
     labels = {"io.kith.volume-copies": "2", "io.kith.volume-binds": f"{home.folder}/shop/films"}
-    rough = '[ "$$FAULT" != done ] || exit 0; [ "$$FAULT" != rough ] || { echo >>/rows/tries; [ $$(wc -l </rows/tries) -gt 4 ] || exit 1; }\n'
+    rough = '[ "$$FAULT" != done ] || exit 0\n'
+    rough += '[ "$$FAULT" != rough ] || { echo >>/rows/tries; [ $$(wc -l </rows/tries) -gt 4 ] || exit 1; }\n'
     spec["services"] = {"app": {"image": APP, "command": [*app["command"][:2], rough + app["command"][2]], "ports": app["ports"],
                                 "volumes": [*app["volumes"], f"{home.folder}/shop/films:/films:ro"],
                                 "deploy": {"labels": labels, "restart_policy": {"condition": "on-failure", "delay": "1s"}}}}
     home.primary.kith_docker("stack", "deploy", "-d", "-c", "-", "shop", text=json.dumps(spec))
     home.wait_page(8001, "version 1", address=home.address)
-    wait_for(lambda: [one for one in home.primary.kith.get("/kith/v1/points")["projects"] if one["points"]], 90, "there is a point", every=1)
+    wait_for(lambda: home.primary.kith.get("/kith/v1/points")["projects"][0]["points"], 90, "there is a point", every=1)
 
     home.publish(2, "FAULT=done")
     home.run(home.primary, "docker run -d --name viewer -v shop_rows:/rows:ro lab:1 sleep 999")
     assert "viewer" in home.refused(home.primary, "kith update shop </dev/null") and home.page() == "version 1"
     home.run(home.primary, "docker rm -f viewer")
-    said = home.refused(home.primary, "timeout 60 sh -c 'until kith operation | grep -q watching; do sleep 0.2; done; echo new >shop/films/b' &"
-                                      "kith update shop")
+    add_film = "until kith operation | grep -q watching; do sleep 0.2; done; echo new >shop/films/b"
+    said = home.refused(home.primary, f"timeout 60 sh -c '{add_film}' & kith update shop")
     assert "has exited with status 0" in said and "was undone" in said and home.inside("cat /films/*").split() == ["old", "new"], said
 
     home.publish(3, "FAULT=rough")
@@ -482,3 +485,23 @@ def the_move_after_a_power_cut_finishes_the_update_of_a_stack(lab):
     second.cli("move", "--stack", "shop", second.name, "--yes", check=False, timeout=200)
     home.wait_update("its end")
     assert home.page() == "version 1" and home.inside("cat /rows/schema /rows/log").split()[:2] == ["1", "row"]
+
+
+@case(hosts=2, agents=False, patient=True, images=("restic",), needs=(outside.programs,), seconds=900)
+def sidecars_that_end_undo_no_update_and_a_mounted_file_comes_back(lab):
+    home = Stack(lab, None)
+    spec = json.loads(home.file(home.primary, "shop/compose.yaml").read_text())
+    spec["services"]["app"]["volumes"].append("./schema:/rows/schema")
+    for name, command in (("worker", "sleep 12"), ("crasher", "sleep 5; exit 1")):
+        spec["services"][name] = {"image": BASE, "command": ["sh", "-c", command], "deploy": {"restart_policy": {"delay": "3s"}}}
+    home.write("shop/compose.yaml", json.dumps(spec))
+    home.run(home.primary, "cd shop; echo 0 >schema; kith deploy --detach")
+    home.run(home.primary, f"kith snapshot setup --env-file {RestServer(lab).env_file()} --at @yearly --exclude '*.log'")
+    home.wait_page(8001, "version 1", address=home.address)
+    wait_for(lambda: "shop_crasher.1 keeps failing" in home.primary.cli("status", check=False).stdout, 90, "it is known to fail", every=1)
+    home.publish(2)
+    said = home.run(home.primary, "kith update shop --watch 30 --timeout 90")
+    assert "shop_crasher is failing already" in said and home.page() == "version 2", said
+    home.publish(3, "FAULT=late")
+    said = home.refused(home.primary, "kith update shop --watch 60 --timeout 90")
+    assert "was undone" in said and home.inside("cat /rows/schema; echo $VERSION").split() == ["2", "2"], said
