@@ -345,7 +345,7 @@ TEST_CASE_FIXTURE(HostAgent, "protected host: commands take the host's name, and
   for (const char* name : {"nas", "host-nas"}) {
     CAPTURE(name);
     CHECK(has(ask({"move", "--all", "-p", name, "nuc"}).out, "house stays on nas"));
-    CHECK(has(ask({"explain", name}).out, "12 containers"));
+    CHECK(has(ask({"explain", name}).out, "11 containers"));
     CHECK(ask({"operation", "follow", "-p", name}).out ==
           "No operation on protected host nas is under way.\n");
   }

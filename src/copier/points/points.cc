@@ -217,7 +217,11 @@ bool Points::drop_oldest(dev_t disk) {
 }
 
 void Points::keep_within_share(int disk) {
-  while (spare_on(disk) < 0 && drop_oldest(disk_of(disk))) continue;
+  const auto room = [&] { return usable_bytes(disk) + used_on(disk_of(disk)); };
+  const int64_t before = room();
+  // The file system may free the blocks of a dropped point only at its next commit.
+  while (spare_on(disk) + std::max<int64_t>(0, before - room()) < 0 && drop_oldest(disk_of(disk)))
+    continue;
 }
 
 bool Points::make_room(int disk, int64_t bytes) {

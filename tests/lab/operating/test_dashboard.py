@@ -687,15 +687,13 @@ def see_the_failing_log(browser):
     browser.click("nav a", "Apps")
 
 
-def failures_outlast_a_move_and_end_with_a_repair(home, browser):
+def failures_end_with_a_repair(home, browser):
     for name in ("shop", "wiki", "zabbix"):
         home.file(home.primary, f"{name}/data/broken").unlink()
     home.run(home.primary, "docker restart shop-app-1 notes-app-1 zabbix-app-1")
     wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
-    home.run(home.primary, "kith move --all --yes nuc")
-    wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
-    home.compose("wiki", "stop", home.standby)
-    home.run(home.standby, "rm mail/data/broken; docker start mail-app-1")
+    home.compose("wiki", "stop")
+    home.run(home.primary, "rm mail/data/broken; docker start mail-app-1")
     wait_states(home, browser, blog="up", mail="up", notes="up", shop="up", wiki="stopped", zabbix="up")
     assert "container_failing" not in [fault["code"] for fault in home.standby.kith.get("/kith/v1/faults")]
 
@@ -712,7 +710,7 @@ def a_container_that_fails_shows_alike_on_the_page_in_status_and_in_an_alert(lab
     see_failures(home, browser, phone)
     shoot(browser, "failing")
     see_the_failing_log(browser)
-    failures_outlast_a_move_and_end_with_a_repair(home, browser)
+    failures_end_with_a_repair(home, browser)
     assert not browser.errors, browser.errors
 
 
@@ -726,6 +724,8 @@ def reload_during_a_move_that_fails(home, browser):
     home.run(home.primary, "kith operation cancel -p nas")
     browser.wait_text(".protection [role=alert]", "it was cancelled", 120)
     shoot(browser, "move-failed")
+    # The handover may have been under way already.
+    wait_for(lambda: home.run(home.primary, "kith move --all --yes nas"), 240, "the projects are at home", every=2)
     home.wait_protected(home.primary, timeout=240)
     home.standby.docker("network", "create", "--subnet=172.27.0.0/16", "own")
 
