@@ -53,6 +53,7 @@ def lasting(settings: dict[str, Any], same_store: bool = True) -> dict[str, Any]
     for project in unit["projects"].values():
         for key in ("spared", "superseded", "unproven"):
             project.pop(key, None)
+        assert not project.pop("failures", None)
         for key in ("items", "read_only"):
             project[key] = [name for name in project[key] if "/.kith-rest-" not in name]
     assert not any([project.pop("awaits_health", None) for project in unit["projects"].values()])

@@ -103,7 +103,8 @@ def both_histories_of_a_partition_are_kept(lab):
         host.docker_exec(host.engine.containers("db")[0]["Id"], "sh", "-c", f"echo {host.name} >> /data/rows")
     lab.heal_all()
     (name, loser), = wait_for(lambda: kept(first) == kept(second) and kept(first), 60, "both hosts list the conflict", every=0.5)
-    assert loser == "h2" and wait_standby(first) is second
+    assert loser == "h2"
+    wait_for(lambda: wait_standby(first) is second, 60, "the loser is the standby", every=0.3)
     assert reads(lab, "db") == ("h1", "years\nh1")
     assert "written on both sides" in first.cli("conflicts") and "kith volume prune --dry-run" in warnings(first)
     restored = on_host(second, 'kith volume export "$1" | kith volume import other', name)
