@@ -15,6 +15,7 @@ from browser import DESKTOP, PHONE, Browser, chromium
 from cases import case, containers, slots, wait_each_once, wait_known
 from folders import mount_own_folder, own_folders
 from host import REPO
+from home_projects import take_port
 from lab import image_tar, wait_for
 from phone import Phone
 from registry import Registry
@@ -727,21 +728,22 @@ def reload_during_a_move_that_fails(home, browser):
     # The handover may have been under way already.
     wait_for(lambda: home.run(home.primary, "kith move --all --yes nas"), 240, "the projects are at home", every=2)
     home.wait_protected(home.primary, timeout=240)
-    home.standby.docker("network", "create", "--subnet=172.27.0.0/16", "own")
 
 
 def move_without_the_project_that_cannot_follow(home, browser):
+    program = take_port(home.standby, 8001)
+    wait_for(lambda: home.projects(home.primary)["fixed"]["fate"] == "unfit", 120, "the standby has noticed its taken port", every=1)
     browser.click("button", "Move the projects of nas")
     browser.wait_text("dialog", "fixed stays on nas and does not run, because nuc could not run it")
     shoot(browser, "move-leaves")
     confirm(browser, "Move the others")
     wait_states(home, browser, fixed="down", wiki="up")
     assert homelab.running(home.standby) == {"wiki-app-1"} and not browser.texts(".protection [role=alert]")
+    program.kill()
 
 
 def drain_the_primary(home, browser):
     home.run(home.primary, "kith move --all --yes nas")
-    home.standby.docker("network", "rm", "own")
     home.wait_protected(home.primary, "fixed", "wiki")
     open_host(browser, "nas")
     browser.click("button", "Drain")
@@ -788,7 +790,7 @@ def filter_the_history(browser):
 def moves_and_a_drain_of_a_protected_host_say_what_happens_also_after_a_reload(lab):
     lab["nas"].write_config(volumes={"bandwidth_mbit": 8})
     home, browser = watch_homelab(lab)
-    home.up("fixed", {"app": homelab.site(8001)}, networks={"default": {"ipam": {"config": [{"subnet": "172.27.0.0/16"}]}}})
+    home.up("fixed", {"app": homelab.site(8001)})
     slow_stop = ["sh", "-c", "trap 'sleep 6; exit 0' TERM; while :; do sleep 0.3; done"]
     home.up("wiki", {"app": homelab.site(8002, command=slow_stop)})
     home.protect()
