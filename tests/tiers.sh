@@ -182,6 +182,10 @@ copy_seeds() {
   build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 3 --minutes 2 --shrink-for 30 --fake-crypto \
     --faults copier,kill,crash,partition,oneway,drain,leave,engine,full,blackout,worn
 }
+priority_seeds() {
+  build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 4 --minutes 2 --shrink-for 30 --fake-crypto \
+    --faults priority,kill,crash,partition,drain,exit,engine
+}
 life_seeds() { build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 3 --steps "${3:-100}" --shrink-for 30 --fake-crypto --faults life; }
 past_seeds() { build/tests/sim/sim_run --seed "$1" --seeds "$2" --nodes 5 --minutes 8 --fake-crypto --faults past; }
 fake_crypto_changes_nothing() {
@@ -214,6 +218,7 @@ checks() {
 fixed_seeds() {
   noted suite "simulator: $1 fixed seeds" small_seeds 1000 "$1"
   noted suite "simulator: $2 seeds with copies" copy_seeds 1000 "$2"
+  noted suite "simulator: $2 seeds with priorities" priority_seeds 1000 "$2"
   noted suite "simulator: $3 clusters with a past" past_seeds 1000 "$3"
   noted suite "simulator: $4 lives of a protected host" life_seeds 1000 "$4"
   noted suite 'simulator: fake crypto, the same run' fake_crypto_changes_nothing
@@ -251,6 +256,7 @@ part_simulator() {
   fixed_seeds 50 20 20 4
   noted suite 'simulator: 50 random seeds' small_seeds "$(any_seed)" 50
   noted suite 'simulator: 50 random seeds with copies' copy_seeds "$(any_seed)" 50
+  noted suite 'simulator: 300 random seeds with priorities' priority_seeds "$(any_seed)" 300
   noted suite 'simulator: 100 random clusters with a past' past_seeds "$(any_seed)" 100
   # A fault that fails 5% of all lives passes this many in one run of a hundred.
   noted suite 'simulator: 90 random lives of a protected host' life_seeds "$(any_seed)" 90 200

@@ -93,7 +93,11 @@ class Planner {
     return actions_.size() > before;
   }
 
+  // No task stops for one whose image cannot be had.
+  bool has_image_to_start() const { return view_.has_image || !view_.facts.displaces; }
+
   void start(int row) {
+    if (!has_image_to_start()) return add(ActionKind::kFetch, row);
     const bool first_lease = majority() && !view_.leased && !defective(Defect::kStartUnleased);
     add(first_lease ? ActionKind::kLease : ActionKind::kStart, row);
   }
@@ -185,7 +189,9 @@ class Planner {
       const bool reachable = std::any_of(peers_.begin(), peers_.end(),
                                          [](const PeerCopy& peer) { return !peer.suspect; });
       if (view_.facts.move_to == view_.self && reachable && has_turn() && !exclusive())
-        actions_.push_back({.kind = ActionKind::kStart, .row = 4, .moving = true});
+        actions_.push_back({.kind = has_image_to_start() ? ActionKind::kStart : ActionKind::kFetch,
+                            .row = 4,
+                            .moving = true});
       return;
     }
     if (held_by_the_dead()) {

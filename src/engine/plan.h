@@ -37,6 +37,8 @@ struct SlotFacts {
   std::vector<NodeId> unfit = {};  ///< hosts that are up, and say that they cannot run it
   TaskMove moved = {};             ///< what it is if this node starts the slot now
   bool shares_files = false;       ///< its task on another host may write to the same files
+  bool displaces = false;          ///< a start here would stop less important tasks
+  std::string displaced_by = {};   ///< `evicted` for this more important service
 };
 
 /// A task record of another node, or of an earlier start of this one, with what my view says of its
@@ -73,7 +75,7 @@ struct SlotView {
   bool leaving = false;   ///< this node stops all it runs
   Duration absent_for{};  ///< how long no copy has been present
   bool leased = true;     ///< this node has the slot's lease, if its service needs one
-  bool has_image = true;  ///< false: an update has to fetch its image first
+  bool has_image = true;  ///< false: it has to fetch its image before a task stops for it
   uint32_t roster_size = 1;
   uint32_t alive = 1;  ///< nodes, this one included
 };
@@ -82,7 +84,7 @@ enum class ActionKind : uint8_t {
   kStart,    ///< rows 1, 2, 4, and the second copy of a start-first update
   kRestart,  ///< a copy that waited out its back-off starts
   kReplace,  ///< stop-first update: stop, then start the open generation in its place
-  kFetch,    ///< before kReplace of a running copy: get the new image
+  kFetch,    ///< before kReplace, or a start that displaces others: get the image
   kStop,     ///< row 7, or a lower copy of my own, or this node leaves
   kYield,    ///< row 5 with its confirmation: a higher copy stays
   kDrop,     ///< row 3: end a copy that is not healthy

@@ -57,13 +57,15 @@ void follow_last_run(SlotView& view, const std::deque<TaskRecord>& history) {
   facts.place = first ? 0 : *facts.place + 1;
 }
 
-std::string why_of(const Action& action, const SlotKey& slot) {
+std::string why_of(const Action& action, const SlotView& view) {
   if (action.kind == ActionKind::kYield) return "the task on another host stays";
   if (action.kind == ActionKind::kDrop) return "a healthy task runs elsewhere";
   if (action.kind == ActionKind::kReplace) return "updated";
   if (action.kind == ActionKind::kLapse)
-    return "no majority of " + Subject::of(slot).voters() + " confirms its lease";
+    return "no majority of " + Subject::of(view.slot).voters() + " confirms its lease";
   if (action.row == 4) return "it moves";
+  if (action.row == 7 && !view.facts.displaced_by.empty())
+    return view.facts.displaced_by + " is more important, and needs its room";
   return action.row == 7 ? "it is no longer needed here" : "replaced";
 }
 
@@ -303,8 +305,9 @@ void Reconciler::look(const SlotKey& slot, Now now, ReconcileEffects& out) {
     if (actions.empty()) break;
     for (const Action& action : actions) apply(action, view, local, now, out);
   }
-  // The image that a postponed update has fetched stays known.
-  if (!postponed) tend_image(slot, local, fetches, now, out);
+  // The image that a postponed update or start has fetched stays known.
+  if (!postponed && !(local.asks_lease && facts_of(slot).displaces))
+    tend_image(slot, local, fetches, now, out);
   follow_fence(local, now, out);
   record_sides(slot, local);
   start_waiting(slot, local, now, out);
@@ -361,7 +364,7 @@ SlotView Reconciler::view_of(const SlotKey& slot, LocalSlot& local, Instant now)
     local.absent_since = now;
   if (view.service) local.leased = needs_lease(*view.service);
   view.leased = local.holds(now);
-  view.has_image = has_image(local, view.service);
+  view.has_image = has_image(local, view.service, view.facts.displaces);
   outdated = outdated || view.facts.outgrown;
   view.open = view.service && (!outdated || is_open(*view.service, slot, local, now));
   const bool done = view.service && is_finished(view, local, now);
@@ -461,7 +464,7 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
           task.record.exclusive_volumes && rollout_config(*view.service).start_first;
       stop(local, action.task_id, true,
            reordered ? "updated stop-first, because it has an anonymous volume"
-                     : why_of(action, view.slot),
+                     : why_of(action, view),
            now, out);
       local.restarts = {};
       local.not_before = Instant::min();
@@ -474,11 +477,10 @@ void Reconciler::apply(const Action& action, const SlotView& view, LocalSlot& lo
       if (const Task* ends = find(action.task_id).task; ends && ends->phase == TaskPhase::kRunning)
         local.restarts = {.attempts = local.restarts.attempts};
       return stop(local, action.task_id, true,
-                  leaving_ ? "its host is leaving the cluster" : why_of(action, view.slot), now,
-                  out);
+                  leaving_ ? "its host is leaving the cluster" : why_of(action, view), now, out);
     case ActionKind::kDrop:
     case ActionKind::kLapse:
-      return stop(local, action.task_id, false, why_of(action, view.slot), now, out);
+      return stop(local, action.task_id, false, why_of(action, view), now, out);
     case ActionKind::kAsk:
       do task.record.ask = rng_.next();
       while (task.record.ask == 0);
@@ -694,12 +696,13 @@ void Reconciler::forget_if_done(const SlotKey& slot, LocalSlot& local, Reconcile
       for (const KeptTask& kept : local.kept)
         out.commands.push_back(RemoveTask{.task_id = kept.id});
     clear_refusal(slot, local, out);
+    drop_image(local, out);
     slots_.erase(slot);
     return;
   }
   const bool waits_its_turn = local.open_since && facts_of(slot).outgrown;
   if (local.history.empty() && !local.refused && !local.absent_since && !local.asks_lease &&
-      !waits_its_turn && local.not_before <= seen_)
+      !waits_its_turn && !local.image && local.not_before <= seen_)
     slots_.erase(slot);
 }
 

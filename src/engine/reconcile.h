@@ -259,7 +259,8 @@ class Reconciler {
   void forget_if_done(const SlotKey& slot, LocalSlot& local, ReconcileEffects& out);
 
   // The image of an update.
-  [[nodiscard]] static bool has_image(const LocalSlot& local, const ServiceDoc* service);
+  [[nodiscard]] static bool has_image(const LocalSlot& local, const ServiceDoc* service,
+                                      bool displaces = false);
   /// `wanted`: the plan has a kFetch.
   void tend_image(const SlotKey& slot, LocalSlot& local, bool wanted, Now now,
                   ReconcileEffects& out);

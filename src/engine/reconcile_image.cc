@@ -1,4 +1,5 @@
-// A stop-first update gets its image before it stops the running task.
+// A stop-first update gets its image before it stops the running task. So does a task that
+// displaces others.
 
 #include <algorithm>
 #include <utility>
@@ -13,11 +14,11 @@ constexpr Duration kImageRetry = std::chrono::seconds(30);
 
 }  // namespace
 
-bool Reconciler::has_image(const LocalSlot& local, const ServiceDoc* service) {
+bool Reconciler::has_image(const LocalSlot& local, const ServiceDoc* service, bool displaces) {
   if (service != nullptr && local.image && local.image->is_for(*service))
     return local.image->state == UpdateImage::State::kPresent;
   // If nothing runs, the new task may as well fetch it.
-  return std::ranges::count(local.tasks, TaskPhase::kRunning, &Task::phase) == 0;
+  return !displaces && std::ranges::count(local.tasks, TaskPhase::kRunning, &Task::phase) == 0;
 }
 
 void Reconciler::tend_image(const SlotKey& slot, LocalSlot& local, bool wanted, Now now,

@@ -69,6 +69,20 @@ void Aftermath::judge(const ServiceDoc& doc, TaskFate& fate) {
                     {delayed ? " after " + span_text(copies->policy.delay) : ""}));
 }
 
+void Aftermath::judge_displaced(const ServiceDoc& doc, const std::string& rival, TaskFate& fate) {
+  if (const SlotTarget* target = assignment_.find(fate.slot);
+      target == nullptr || target->target.none()) {
+    fate.kind = TaskFate::Kind::kWaits;
+    fate.reason = reason(Code::kDisplaced, fate, fate.from, {rival});
+    return;
+  }
+  fate.to = assignment_.find(fate.slot)->target;
+  fate.reason = data_lost(doc, fate);
+  fate.kind = fate.reason ? TaskFate::Kind::kMovesWithoutData : TaskFate::Kind::kMoves;
+  if (!fate.reason)
+    fate.reason = reason(Code::kStarts, fate, fate.to, {", since " + rival + " needs its room"});
+}
+
 Reason Aftermath::stays_down(const ServiceDoc& doc, const TaskFate& fate) {
   if (view_.nodes.size() == 1) return reason(Code::kOnlyHost, fate, fate.from);
   if (const auto why = before_.unstartable.find(doc.name); why != before_.unstartable.end())

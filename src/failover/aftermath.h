@@ -17,6 +17,9 @@ class Aftermath {
   /// Completes a fate that has its slot and `from`.
   void judge(const ServiceDoc& doc, TaskFate& fate);
 
+  /// The same for a task that stops for the more important service `rival`.
+  void judge_displaced(const ServiceDoc& doc, const std::string& rival, TaskFate& fate);
+
  private:
   /// Why nothing would start it on `fate.to`.
   [[nodiscard]] Reason stays_down(const ServiceDoc& doc, const TaskFate& fate);

@@ -498,7 +498,8 @@ class CopyPlanner {
                               : record->copy.successor == set_.primary ? 4
                                                                        : 2) +
                              (hosts_.name(host) == set_.policy.standby ? 1 : 0);
-      ranked.emplace_back(!why.empty(), !hosts_.usable(host), -head_start,
+      ranked.emplace_back(!why.empty() || lacks_device(group_, hosts_[host].node),
+                          !hosts_.usable(host), -head_start,
                           -members_preferring(group_, *hosts_[host].node),
                           hash_combine(set_.items.front().hash(), id.short_id()), id);
     }

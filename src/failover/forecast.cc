@@ -9,6 +9,7 @@
 #include "base/listed.h"
 #include "failover/aftermath.h"
 #include "failover/policy.h"
+#include "placement/priority.h"
 #include "state/daily_labels.h"
 
 namespace kith {
@@ -36,6 +37,10 @@ ServiceForecast sum_up(const std::vector<TaskFate>& fates, size_t replicas) {
     worst = &*unsure;
   }
   return {.survival = survival, .slot = worst->slot, .reason = worst->reason};
+}
+
+Seat new_seat(const ServiceDoc& doc, const TaskFate& fate) {
+  return {fate.slot, fate.to, doc.id, doc.generation, 1, true, false, WallTime{INT64_MAX}};
 }
 
 /// A service is no better off than those that it needs while it runs.
@@ -74,17 +79,6 @@ std::string_view to_string(Survival survival) {
 
 HostLoss::HostLoss(const FailoverInput& input) : input_(input), view_(input.view) {
   for (size_t i = 0; i < view_.services.size(); ++i) positions_[input.view.services[i].name] = i;
-  // A host without the devices would refuse the task after a few tries.
-  const auto place = [](const Refusal& one) { return std::tie(one.slot, one.node); };
-  for (const Seat& seat : input.view.seats)
-    if (const auto hosts = input.devices.find(seat.slot.service); hosts != input.devices.end())
-      for (const auto& [host, why] : hosts->second) {
-        Refusal refusal{seat.slot, host, view_.services[positions_.at(hosts->first)].generation,
-                        why};
-        const auto at = std::ranges::lower_bound(view_.refusals, place(refusal), {}, place);
-        if (!why.empty() && (at == view_.refusals.end() || place(*at) != place(refusal)))
-          view_.refusals.insert(at, std::move(refusal));
-      }
 }
 
 Reason HostLoss::outvoted(const ServiceDoc& doc) const {
@@ -167,6 +161,50 @@ StoragePlan HostLoss::replan(const std::set<std::string>& services) const {
   return storage.services.empty() ? StoragePlan{} : plan_storage(storage);
 }
 
+void HostLoss::add_seats(const std::vector<Seat>& started) {
+  view_.seats.insert(view_.seats.end(), started.begin(), started.end());
+  std::ranges::sort(view_.seats, {},
+                    [](const Seat& seat) { return std::tie(seat.slot, seat.node, seat.task); });
+}
+
+/// Stops the tasks for which their hosts have no room left, and places them again. They can then
+/// displace only less important ones, so this ends. False if none had to stop.
+bool HostLoss::displace(const NodeId& lost, const StoragePlan& plan, std::vector<TaskFate>& fates) {
+  const Priorities priorities(view_.services);
+  if (!priorities.in_use()) return false;
+  std::map<NodeId, std::vector<Occupant>> by_host;
+  for (const Seat& seat : view_.seats)
+    if (const auto at = positions_.find(seat.slot.service);
+        at != positions_.end() && view_.services[at->second].id == seat.service_id &&
+        input_.assignment.find(seat.slot) != nullptr)
+      by_host[seat.node].push_back({seat.slot, &view_.services[at->second], seat.created});
+  std::map<SlotKey, std::pair<NodeId, std::string>> stopped;
+  for (auto& [host, occupants] : by_host)
+    if (const auto node = find_node(view_, host))
+      for (auto& [slot, rival] : displaced_on(view_.nodes[*node], std::move(occupants), priorities))
+        stopped.try_emplace(slot, host, std::move(rival));
+  std::erase_if(view_.seats, [&](const Seat& seat) {
+    return stopped.contains(seat.slot) && stopped.at(seat.slot).first == seat.node;
+  });
+  if (stopped.empty()) return false;
+  std::vector<Seat> started;
+  {
+    Aftermath aftermath(input_, view_, plan);
+    for (const auto& [slot, cause] : stopped) {
+      auto fate = std::ranges::lower_bound(fates, slot, {}, &TaskFate::slot);
+      if (fate == fates.end() || fate->slot != slot) fate = fates.insert(fate, {slot, cause.first});
+      *fate = {slot, fate->from};
+      const ServiceDoc& doc = view_.services[positions_.at(slot.service)];
+      fate->from == lost ? aftermath.judge(doc, *fate)
+                         : aftermath.judge_displaced(doc, cause.second, *fate);
+      if (fate->replaced() && fate->reason.code != ReasonCode::kAlreadyRuns)
+        started.push_back(new_seat(doc, *fate));
+    }
+  }
+  add_seats(started);
+  return true;
+}
+
 std::vector<TaskFate> HostLoss::without(const NodeId& host) {
   const auto node = find_node(view_, host);
   if (!node) return {};
@@ -220,12 +258,11 @@ std::vector<TaskFate> HostLoss::without(const NodeId& host) {
           const ServiceDoc& doc = view_.services[positions_.at(fate.slot.service)];
           aftermath.judge(doc, fate);
           if (fate.replaced() && fate.reason.code != ReasonCode::kAlreadyRuns)
-            started.push_back({fate.slot, fate.to, doc.id, doc.generation, 1, true, false, {}});
+            started.push_back(new_seat(doc, fate));
         }
       }
-      view_.seats.insert(view_.seats.end(), started.begin(), started.end());
-      std::ranges::sort(view_.seats, {},
-                        [](const Seat& seat) { return std::tie(seat.slot, seat.node, seat.task); });
+      add_seats(started);
+      for (size_t round = 0; round < view_.services.size() && displace(host, plan, fates);) ++round;
     }
     view_.seats = input_.view.seats;
     for (const size_t i : replanned) view_.services[i] = input_.view.services[i];
@@ -248,7 +285,7 @@ std::string ServiceForecast::sentence() const {
   const std::string text = reason.text();
   return "If " + host + " fails, " +
          (slot.node.none() ? Subject::of(slot).text() : "its task there") + " " + text +
-         (text.ends_with('.') ? "" : ".");
+         (text.ends_with('.') ? "" : ".") + (displacement.empty() ? "" : " " + displacement);
 }
 
 Forecasts forecast_services(const FailoverInput& input) {
@@ -269,6 +306,7 @@ Forecasts forecast_services(const FailoverInput& input) {
     if (is_reachable(node)) hosts.emplace(node.name, node.id);
 
   Forecasts out;
+  std::map<std::string, std::string> displacements;
   HostLoss loss(input);
   for (const auto& [host, id] : hosts) {
     std::map<std::string, std::vector<TaskFate>> fates;
@@ -282,14 +320,17 @@ Forecasts forecast_services(const FailoverInput& input) {
     for (auto& [name, one] : after) {
       ServiceForecast& worst = out[name];
       const Survival survival = one.survival;
-      if (survival > worst.survival) {
-        worst = std::move(one);
-        worst.host = host;
-      }
+      one.host = host;
+      if (one.reason.code == ReasonCode::kDisplaced)
+        displacements.try_emplace(name, one.sentence());
+      if (survival > worst.survival) worst = std::move(one);
       if (survival == worst.survival && survival != Survival::kYes)
         worst.critical_hosts.emplace_back(host);
     }
   }
+  for (auto& [name, sentence] : displacements)
+    if (out[name].reason.code != ReasonCode::kDisplaced)
+      out[name].displacement = std::move(sentence);
   for (const CopySet& set : input.plan.copy_sets)
     for (const SlotKey& member : set.members)
       if (const auto at = out.find(member.service); at != out.end())

@@ -41,7 +41,8 @@ class HostLoss {
   explicit HostLoss(const FailoverInput& input);
 
   /// The tasks that would stop, ordered by slot. Tasks on other hosts are among them if their
-  /// service would lose its majority of voters, its floating address or a port.
+  /// service would lose its majority of voters, its floating address or a port, or if a more
+  /// important task would take their room.
   [[nodiscard]] std::vector<TaskFate> without(const NodeId& host);
 
  private:
@@ -50,9 +51,11 @@ class HostLoss {
   [[nodiscard]] Reason outvoted(const ServiceDoc& doc) const;
   [[nodiscard]] std::set<std::string> with_storage_partners(std::set<std::string> services) const;
   [[nodiscard]] StoragePlan replan(const std::set<std::string>& services) const;
+  void add_seats(const std::vector<Seat>& started);
+  bool displace(const NodeId& lost, const StoragePlan& plan, std::vector<TaskFate>& fates);
 
   const FailoverInput& input_;
-  PlacementView view_;                            ///< between calls the input's, with more refusals
+  PlacementView view_;                            ///< between calls the input's
   std::map<std::string_view, size_t> positions_;  ///< in `view_.services`, by name
 };
 
@@ -77,6 +80,8 @@ struct ServiceForecast {
   SlotKey slot = {};
   Reason reason = {};
   bool promised = false;  ///< its labels ask for an automatic failover with its data
+  /// The sentence about a host whose loss would displace it, if `reason` is another one.
+  std::string displacement = {};
 
   /// `If nas fails, db.1 waits for nas, which has its volume db.` Empty for kUnknown.
   [[nodiscard]] std::string sentence() const;

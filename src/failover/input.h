@@ -36,8 +36,8 @@ struct FailoverInput {
   ImageHosts has_image = {};  ///< empty: images are not checked
   /// Why the project files that the slot mounts are not current on the host, if they are not.
   std::function<Reason(const SlotKey&, const NodeId&)> files_doubt = {};
-  /// By service that asks for devices, and by host that has reported: why it lacks them, or empty.
-  std::map<std::string, std::map<NodeId, std::string>> devices = {};
+  /// By service that asks for devices: the hosts that have said whether they have them.
+  std::map<std::string, std::set<NodeId>> devices = {};
   std::set<NodeId> without_udp = {};  ///< between them and this host; votes are datagrams
   std::map<std::string, Reason> unstartable = {};  ///< by service: why no host can start a task
 };

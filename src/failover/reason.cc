@@ -43,6 +43,7 @@ constexpr std::array kWordings = {
             "waiting in case a standby has taken over from {host}"},
     Wording{Code::kComparingWrites, "comparing_writes",
             "comparing its writes with those on {host}"},
+    Wording{Code::kAwaitingRoom, "awaiting_room", "waiting for the room of {0} on {host}"},
     Wording{Code::kChecking, "checking", "checking storage on {host}"},
     Wording{Code::kChoosingHost, "choosing_host", "choosing another host than {host}"},
     Wording{Code::kGroupChoosingHost, "group_choosing_host", "{waits} for {0} to get a host"},
@@ -193,7 +194,7 @@ constexpr std::array kWordings = {
             "its copy on {host} lags{0}, and is too old for an automatic failover. See `kith "
             "volume ls`"},
     Wording{Code::kStandbyUnfit, "standby_unfit", "its standby {host} cannot take over: {0}"},
-    Wording{Code::kStarts, "starts", "starts on {host}"},
+    Wording{Code::kStarts, "starts", "starts on {host}{0}"},
     Wording{Code::kStartsOnStandby, "starts_on_standby", "starts on the standby copy on {host}{0}"},
     Wording{Code::kAlreadyRuns, "already_runs", "already runs on {host}"},
     Wording{Code::kNotReplaced, "not_replaced", "is not replaced"},
@@ -230,6 +231,8 @@ constexpr std::array kWordings = {
     Wording{Code::kVoterRestarted, "voter_restarted",
             "stops, because {host} has just started, and counts for a majority only after 20 s"},
     Wording{Code::kUnplaceable, "unplaceable", "cannot start: {0}"},
+    Wording{Code::kDisplaced, "displaced",
+            "stops on {host} for {0}, which is more important, and waits for room"},
     Wording{Code::kNamedObjectGone, "named_object_gone",
             "cannot start a new task, because {0}. Deploy its stack again, or replace that with "
             "`docker service update`"},

@@ -31,6 +31,7 @@ enum class ReasonCode : uint8_t {
   kCopyTooOld,
   kRecentlyFenced,
   kComparingWrites,
+  kAwaitingRoom,
   // Passing states, which end within moments.
   kChecking,
   kChoosingHost,
@@ -124,6 +125,7 @@ enum class ReasonCode : uint8_t {
   kVotersDown,
   kVoterRestarted,
   kUnplaceable,
+  kDisplaced,
   kNamedObjectGone,
   kCpusetTooWide,
   kFloatingAddressLost,

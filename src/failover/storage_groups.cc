@@ -160,6 +160,12 @@ bool covers(const std::vector<StorageItem>& items, const StorageItem& item) {
   return std::ranges::any_of(items, [&](const StorageItem& one) { return lies_in(item, one); });
 }
 
+bool lacks_device(std::span<const StorageUnit> group, const NodeView* node) {
+  return node != nullptr && std::ranges::any_of(group, [&](const StorageUnit& unit) {
+           return unit.doc().spec.uses_devices && node->lacks_device.contains(unit.doc().name);
+         });
+}
+
 ptrdiff_t members_preferring(const StorageGroup& group, const NodeView& node) {
   return std::ranges::count_if(
       group, [&](const StorageUnit& unit) { return is_preferred(unit.doc().spec, node); });

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -35,6 +36,9 @@ using StorageGroup = std::vector<StorageUnit>;
 
 /// Whether the item is one of these, or lies in one.
 [[nodiscard]] bool covers(const std::vector<StorageItem>& items, const StorageItem& item);
+
+/// The host, which may be null, has said that it lacks the GPU or CDI device of a member.
+[[nodiscard]] bool lacks_device(std::span<const StorageUnit> group, const NodeView* node);
 
 /// The units whose io.kith.prefer the host matches, or that have none.
 [[nodiscard]] ptrdiff_t members_preferring(const StorageGroup& group, const NodeView& node);

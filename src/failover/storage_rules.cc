@@ -149,11 +149,13 @@ StorageRules::Set StorageRules::suiting() const {
 }
 
 bool StorageRules::refused(uint32_t host) const {
-  return std::ranges::any_of(group_, [&](const StorageUnit& unit) {
-    return std::ranges::any_of(unit.service->refusals, [&](const auto& refusal) {
-      return refusal.second == hosts_[host].id && (!unit.pinned() || refusal.first == unit.slot);
-    });
-  });
+  return lacks_device(group_, hosts_[host].node) ||
+         std::ranges::any_of(group_, [&](const StorageUnit& unit) {
+           return std::ranges::any_of(unit.service->refusals, [&](const auto& refusal) {
+             return refusal.second == hosts_[host].id &&
+                    (!unit.pinned() || refusal.first == unit.slot);
+           });
+         });
 }
 
 Reason StorageRules::contradiction() const {

@@ -34,6 +34,7 @@
 #include "node/store/voter_presence.h"
 #include "node/tasks/arrival_controller.h"
 #include "node/tasks/preference_controller.h"
+#include "node/tasks/priority_controller.h"
 #include "node/tasks/task_controller.h"
 
 namespace kith {
@@ -80,6 +81,7 @@ Node::Node(NodeSetup setup, Rng rng, Now now, NodeEffects& out)
       std::make_shared<NamespaceController>(ctx, *tasks_),
       std::make_shared<RolloutController>(ctx, *tasks_),
       std::make_shared<ScheduleController>(ctx, *tasks_),
+      std::make_shared<PriorityController>(ctx, *tasks_),
       tasks_,
       std::make_shared<ArrivalController>(ctx, *tasks_),
       networks_,

@@ -1,6 +1,7 @@
 #include "placement/assigner.h"
 
 #include <algorithm>
+#include <map>
 #include <tuple>
 
 #include "state/job.h"
@@ -26,6 +27,10 @@ constexpr size_t kLongWalk = 1024;
 
 bool unplaced(const SlotTarget& slot) {
   return slot.target.none() && slot.waiting == Waiting::kNo;
+}
+
+bool waits(const SlotTarget& slot) {
+  return slot.waiting != Waiting::kNo;
 }
 
 }  // namespace
@@ -65,6 +70,7 @@ Assignment Assigner::run() {
   }
   set_bounds(slots);
   for (const ServiceDoc& doc : view_.services) place_rest(doc);
+  place_by_priority();
   return std::move(out);
 }
 
@@ -206,16 +212,63 @@ void Assigner::keep_level() {
   set_level(least);
 }
 
-void Assigner::place_rest(const ServiceDoc& doc) {
+std::vector<SlotTarget>* Assigner::slots_of(const ServiceDoc& doc) {
   const auto at = out.services.find(doc.name);
-  if (at == out.services.end() || at->second.service_id != doc.id) return;
-  auto& slots = at->second.slots;
+  return at == out.services.end() || at->second.service_id != doc.id ? nullptr : &at->second.slots;
+}
+
+void Assigner::place_by_priority() {
+  const Priorities priorities(view_.services);
+  if (!priorities.in_use()) return;
+  std::multimap<int32_t, const ServiceDoc*, std::greater<>> waiting;
+  for (const ServiceDoc& doc : view_.services)
+    // A scheduled service has a target between its runs too.
+    if (const auto* slots = slots_of(doc); slots != nullptr && takes_room(doc.spec) &&
+                                           !is_scheduled(doc.spec) &&
+                                           std::ranges::any_of(*slots, waits))
+      waiting.emplace(priorities.of(doc.name), &doc);
+  displacing_ = true;
+  for (const auto& [priority, doc] : waiting) place_over_others(*doc, priorities);
+  displacing_ = false;
+}
+
+/// Leaves out the less important slots step by step: first those without a task, then the others
+/// from the least important one up.
+void Assigner::place_over_others(const ServiceDoc& doc, const Priorities& priorities) {
+  using Slot = std::pair<const ServiceDoc*, const SlotTarget*>;
+  std::map<std::optional<int32_t>, std::vector<Slot>> steps;
+  for (const ServiceDoc& other : view_.services) {
+    const int32_t priority = priorities.of(other.name);
+    const auto* theirs = slots_of(other);
+    if (priority >= priorities.of(doc.name) || theirs == nullptr || !takes_room(other.spec))
+      continue;
+    for (const SlotTarget& slot : *theirs)
+      if (!slot.target.none() && (!slot.seated || is_displaceable(other.spec)))
+        steps[slot.seated ? std::optional(priority) : std::nullopt].emplace_back(&other, &slot);
+  }
+  std::vector<SlotTarget>& slots = *slots_of(doc);
+  auto step = steps.begin();
+  for (; step != steps.end() && std::ranges::any_of(slots, waits); ++step) {
+    for (const auto& [other, slot] : step->second) {
+      discharge(out.use[slot->at_node], Demand(other->spec), slot->slot);
+      taken.push_back(slot->at_node);
+    }
+    for (SlotTarget& slot : slots) slot.waiting = Waiting::kNo;
+    place_among(eligibility.of(doc.spec), false, doc, slots);
+  }
+  for (auto left_out = steps.begin(); left_out != step; ++left_out)
+    for (const auto& [other, slot] : left_out->second)
+      charge(out.use[slot->at_node], Demand(other->spec), slot->slot);
+}
+
+void Assigner::place_rest(const ServiceDoc& doc) {
+  if (slots_of(doc) == nullptr) return;
+  auto& slots = *slots_of(doc);
   if (std::ranges::none_of(slots, unplaced)) return;
   const Candidates& candidates = eligibility.of(doc.spec);
   const auto more = candidates.with_held_down();
   place_among(candidates, !more, doc, slots);
-  const auto nowhere = [](const SlotTarget& slot) { return slot.waiting != Waiting::kNo; };
-  if (!more || std::ranges::none_of(slots, nowhere)) return;
+  if (!more || std::ranges::none_of(slots, waits)) return;
   for (SlotTarget& slot : slots) slot.waiting = Waiting::kNo;
   place_among(*more, true, doc, slots);
 }
@@ -264,9 +317,9 @@ void Assigner::place_among(const Candidates& candidates, bool refused_too, const
 /// would go elsewhere on each. So a service whose copies are all where they would go if it had none
 /// goes on in that way. False: they are not, and nothing is changed.
 bool Assigner::place_as_new(Placing placing, std::vector<SlotTarget>& slots) {
-  if (!is_replicated(placing.doc) || is_job(placing.doc.spec) || slots.size() > kMostAsNew ||
-      !placing.doc.spec.storage.blocked.empty() || !placing.doc.spec.storage.kept.empty() ||
-      is_as_imported(placing.doc))
+  if (displacing_ || !is_replicated(placing.doc) || is_job(placing.doc.spec) ||
+      slots.size() > kMostAsNew || !placing.doc.spec.storage.blocked.empty() ||
+      !placing.doc.spec.storage.kept.empty() || is_as_imported(placing.doc))
     return false;
   if (std::ranges::none_of(slots, &SlotTarget::seated) ||
       !std::ranges::all_of(slots, [](const SlotTarget& slot) {
@@ -335,11 +388,15 @@ bool Assigner::place_with_volumes(Placing& placing, SlotTarget& target) {
   if (!node) return false;
   const Bar bar = placing.candidates.bar[*node];
   const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;
-  if (view_.nodes[*node].expected || (idle && !target.move && spec.replicas == 1)) {
+  // A displaced task may have written to them as it stopped.
+  const bool displaced = bar == Bar::kNone && !target.move &&
+                         !outranked_on(*node, placing.doc, target.slot, view_, out).empty();
+  if (view_.nodes[*node].expected || displaced || (idle && !target.move && spec.replicas == 1)) {
     target.waiting = Waiting::kHomeAway;
     target.waits_for = kept->second;
     return true;
   }
+  if (spec.failover != Failover::kPinned) target.waits_for = {};  // from an earlier pass
   return take_if_able(placing, target, *node);
 }
 
@@ -368,7 +425,8 @@ void Assigner::place_at(Placing& placing, SlotTarget& target, const NodeId& wher
   const auto node = index.find(where);
   if (!node || placing.candidates.bar[*node] != Bar::kNone ||
       !has_room(placing, *node, target.slot) ||
-      placing.doc.spec.storage.blocked.contains(target.slot.index)) {
+      placing.doc.spec.storage.blocked.contains(target.slot.index) ||
+      (displacing_ && refusal(view_, placing.doc, target.slot, where) != nullptr)) {
     target.waiting = is_global(placing.doc) ? Waiting::kNoSuitableNode : Waiting::kHomeAway;
     return;
   }

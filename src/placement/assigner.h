@@ -11,6 +11,7 @@
 #include "placement/eligibility.h"
 #include "placement/node_index.h"
 #include "placement/preference.h"
+#include "placement/priority.h"
 #include "placement/wishes.h"
 
 namespace kith {
@@ -39,13 +40,14 @@ struct Held {
   bool seated = false;    ///< it is also the slot's target, so it counts as load
 };
 
-/// The two passes of `assign`, in pieces, so that Placer can do again only what has changed.
+/// The passes of `assign`, in pieces, so that Placer can do again only what has changed.
 class Assigner {
  public:
   /// Both outlive this.
   Assigner(const PlacementView& view, const Ring& ring);
 
-  /// The definition: pass 1 for every service, then pass 2 for every service, oldest first.
+  /// The definition: pass 1 for every service, then pass 2 for every service, oldest first, then
+  /// pass 3.
   [[nodiscard]] Assignment run();
 
   // Pass 1: what has a seat stays.
@@ -67,6 +69,12 @@ class Assigner {
   /// the node in `taken`.
   void place_rest(const ServiceDoc& doc);
 
+  // Pass 3: what still waits takes the room of less important slots.
+
+  /// Their tasks keep their targets and their charges: a host stops them only when the more
+  /// important task starts there.
+  void place_by_priority();
+
   Eligibility eligibility;
   NodeIndex index;
   Assignment out;
@@ -81,6 +89,8 @@ class Assigner {
                  const Candidates& candidates, SlotTarget& target);
   void place_among(const Candidates& candidates, bool refused_too, const ServiceDoc& doc,
                    std::vector<SlotTarget>& slots);
+  void place_over_others(const ServiceDoc& doc, const Priorities& priorities);
+  [[nodiscard]] std::vector<SlotTarget>* slots_of(const ServiceDoc& doc);
   bool place_as_new(Placing placing, std::vector<SlotTarget>& slots);
   void place_slot(Placing& placing, SlotTarget& target);
   bool place_with_volumes(Placing& placing, SlotTarget& target);
@@ -104,6 +114,7 @@ class Assigner {
   size_t below_ = 0;                    // how many open nodes are below theirs
   std::vector<uint8_t> marked_;         // by node: scratch of choose_relaxed
   Walk walk_;
+  bool displacing_ = false;  // pass 3
 };
 
 /// Those of one slot, among some that are in order.

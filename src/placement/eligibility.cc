@@ -169,8 +169,19 @@ void charge(NodeUse& use, const Demand& demand, const SlotKey& slot) {
   for (const HostPort& port : demand.ports) use.ports.emplace(port, slot);
 }
 
+void discharge(NodeUse& use, const Demand& demand, const SlotKey& slot) {
+  const auto take = [](int64_t& sum, int64_t less) { sum -= std::clamp<int64_t>(less, 0, sum); };
+  take(use.nano_cpus, demand.resources.nano_cpus);
+  take(use.memory_bytes, demand.resources.memory_bytes);
+  for (const auto& [kind, count] : demand.resources.generic) take(use.generic[kind], count);
+  std::erase_if(use.ports, [&](const auto& held) { return held.second == slot; });
+}
+
 const Refusal* refusal(const PlacementView& view, const ServiceDoc& doc, const SlotKey& slot,
                        const NodeId& node) {
+  if (const auto at = doc.spec.uses_devices ? find_node(view, node) : std::nullopt)
+    if (const auto& lacking = view.nodes[*at].lacks_device; lacking.contains(doc.name))
+      return &lacking.at(doc.name);
   const auto at = std::lower_bound(view.refusals.begin(), view.refusals.end(), std::tie(slot, node),
                                    [](const Refusal& refused, const auto& wanted) {
                                      return std::tie(refused.slot, refused.node) < wanted;
@@ -180,6 +191,10 @@ const Refusal* refusal(const PlacementView& view, const ServiceDoc& doc, const S
 }
 
 bool any_refusal(const PlacementView& view, const ServiceDoc& doc, const SlotKey& slot) {
+  const auto lacks_device = [&](const NodeView& node) {
+    return node.lacks_device.contains(doc.name);
+  };
+  if (doc.spec.uses_devices && std::ranges::any_of(view.nodes, lacks_device)) return true;
   auto at = std::lower_bound(
       view.refusals.begin(), view.refusals.end(), slot,
       [](const Refusal& refused, const SlotKey& wanted) { return refused.slot < wanted; });

@@ -111,8 +111,11 @@ enum class Lack : uint8_t { kNothing, kCpus, kMemory, kGeneric, kPort };
 [[nodiscard]] Lack lacks(const NodeView& node, const NodeUse& use, const Demand& demand,
                          const SlotKey& slot);
 void charge(NodeUse& use, const Demand& demand, const SlotKey& slot);
+/// Undoes `charge`.
+void discharge(NodeUse& use, const Demand& demand, const SlotKey& slot);
 
-/// The refusal of what the slot may be asked to run, if there is one.
+/// The refusal of what the slot may be asked to run, if there is one. A host that lacks the
+/// service's device refuses without having tried.
 [[nodiscard]] const Refusal* refusal(const PlacementView& view, const ServiceDoc& doc,
                                      const SlotKey& slot, const NodeId& node);
 [[nodiscard]] bool any_refusal(const PlacementView& view, const ServiceDoc& doc,

@@ -9,6 +9,7 @@
 #include "base/move_commands.h"
 #include "placement/bounds.h"
 #include "placement/eligibility.h"
+#include "placement/priority.h"
 #include "placement/wishes.h"
 #include "state/job.h"
 #include "state/subject.h"
@@ -178,6 +179,15 @@ std::optional<Objection> Explainer::lacking(uint32_t node) const {
     const std::string text = "max replicas per node " + std::to_string(most) + " reached";
     return Objection{text, text};
   }
+  if (const auto rivals = slot_.target.none() && !slot_.move
+                              ? outranked_on(node, doc_, slot_.slot, view_, assignment_)
+                              : std::vector<std::string>{};
+      !rivals.empty()) {
+    const std::string text = "no room beside " + listed(rivals) +
+                             (rivals.size() == 1 ? ", which is" : ", which are") +
+                             " more important";
+    return Objection{text, text};
+  }
   const auto left = [](int64_t has, int64_t used) { return std::max<int64_t>(has - used, 0); };
   switch (lacks(view, use, demand_, slot_.slot)) {
     case Lack::kNothing:
@@ -340,6 +350,8 @@ std::string Explainer::verdict(const SlotExplanation& so_far) const {
     return slot + " goes to " + where + ", to which it is pinned";
   if (is_global(doc_))
     return slot + " goes to " + where + ", because a global service runs on every node";
+  if (lacking(slot_.at_node))
+    return slot + " goes to " + where + ", where less important tasks make room for it";
   return slot + " goes to " + where + ", the first suitable host";
 }
 
@@ -347,6 +359,7 @@ std::string Explainer::choice(const SlotExplanation& so_far) const {
   if (slot_.target.none()) return {};
   if (is_global(doc_)) return "it runs on every host that suits it";
   if (slot_.seated) return "it runs there already";
+  if (lacking(slot_.at_node)) return "no host has room, so less important tasks stop there";
   if (!so_far.wishes.empty()) return so_far.wishes[0].what + ": " + so_far.wishes[0].why;
   if (!doc_.spec.prefer.empty() || !avoided_by(view_, doc_).empty())
     return std::string("the best host for ") +
@@ -369,7 +382,7 @@ std::string Explainer::wait_for_volumes(const NodeView& host,
   const Bar bar = candidates_.bar[node];
   if (!host.expected && (bar == Bar::kDrained || bar == Bar::kPaused))
     out += "; run `docker node update --availability active " + host.name + "`";
-  else if (!doc_.spec.storage.kept_written)
+  else if (!doc_.spec.storage.kept_written && host.expected)
     out += ", for ten minutes at most";
   else if (const auto objection = unable(node))
     out += ": " + objection->full;

@@ -367,6 +367,7 @@ const Assignment& Placer::assignment() {
   for (size_t i = 0; i < by_age_.size(); ++i)
     if (by_age_[i]->unseated && by_age_[i]->doc == &view_.services[i])
       assigner.place_rest(view_.services[i]);
+  assigner.place_by_priority();
   return assigner.out;
 }
 

@@ -5,12 +5,14 @@
 #include <map>
 #include <optional>
 #include <tuple>
+#include <utility>
 
 #include "base/defects.h"
 #include "placement/bounds.h"
 #include "placement/eligibility.h"
 #include "placement/node_index.h"
 #include "placement/preference.h"
+#include "placement/priority.h"
 
 namespace kith {
 namespace {
@@ -144,6 +146,9 @@ class Rebalancer {
   void look_at_all(const RebalanceLimits& limits, Occasion occasion, std::optional<Choice>& best);
   void look(size_t service, std::optional<Choice>& best);
   void look_plainly(size_t service, std::optional<Choice>& best);
+  std::optional<Move> make_room();
+  std::optional<Move> make_room_on(uint32_t node, const ServiceDoc& doc, const SlotKey& slot);
+  std::optional<uint32_t> spare_node(const Standing& standing, uint32_t from);
   void rank_targets();
   std::optional<Choice> best_between(size_t service, const std::vector<uint32_t>& sources,
                                      const std::vector<uint32_t>& targets, Gain gain);
@@ -320,9 +325,81 @@ bool Rebalancer::can_take(const Standing& standing, const Candidates& candidates
     return false;
   const uint32_t most = standing.doc->spec.max_replicas_per_node;
   if (most != 0 && counts_[node] >= most) return false;
+  if (standing.doc->spec.uses_devices && view.lacks_device.contains(standing.doc->name))
+    return false;
   // Any slot's name does: a host port is free only if nobody holds it, this service included.
   return lacks(view, use_[node], demand, {}) == Lack::kNothing &&
          !(standing.refused && refused_somewhere(*standing.doc, node));
+}
+
+/// A stable node that has room for a task of the service, and suits it no worse than `from`.
+std::optional<uint32_t> Rebalancer::spare_node(const Standing& standing, uint32_t from) {
+  const Candidates& candidates = eligibility_.of(standing.doc->spec);
+  const Demand demand(standing.doc->spec);
+  const std::vector<Unmet> unmet = unmet_of(standing);
+  count(standing);
+  std::optional<uint32_t> best;
+  for (uint32_t node = 0; node < view_.nodes.size(); ++node)
+    if (node != from && view_.nodes[node].stable > standing.setbacks &&
+        unmet[node] <= unmet[from] && can_take(standing, candidates, demand, node) &&
+        (!best || std::tie(unmet[node], counts_[node]) < std::tie(unmet[*best], counts_[*best])))
+      best = node;
+  return best;
+}
+
+/// The first of the moves after which the slot would fit on the node. Only a task without data
+/// moves, which starts anew before it stops.
+std::optional<Move> Rebalancer::make_room_on(uint32_t node, const ServiceDoc& doc,
+                                             const SlotKey& slot) {
+  const std::vector<std::string> rivals = outranked_on(node, doc, slot, view_, assignment_);
+  if (rivals.empty()) return std::nullopt;
+  const std::vector<NodeUse> before = use_;
+  const auto fits = [&] {
+    return lacks(view_.nodes[node], use_[node], Demand(doc.spec), slot) == Lack::kNothing;
+  };
+  std::optional<Move> first;
+  for (Standing standing : standings_) {
+    const ServiceDoc& other = *standing.doc;
+    if (!standing.movable || wish_hold(other) != WishHold::kNone || other.shared_writer ||
+        other.spec.failover != Failover::kEager || std::ranges::count(rivals, other.name) == 0)
+      continue;
+    for (size_t i = 0; i < standing.where.size() && !fits(); ++i) {
+      const auto to = standing.where[i] == node ? spare_node(standing, node) : std::nullopt;
+      if (!to) continue;
+      const SlotKey& moved = standing.targets->slots[i].slot;
+      discharge(use_[node], Demand(other.spec), moved);
+      charge(use_[*to], Demand(other.spec), moved);
+      standing.where[i] = to;
+      if (!first) first = {moved, view_.nodes[node].id, view_.nodes[*to].id, MoveCause::kMakesRoom};
+    }
+  }
+  if (!fits()) first.reset();
+  use_ = before;
+  return first;
+}
+
+/// For a slot that waits because more important tasks have the only room that it can use.
+std::optional<Move> Rebalancer::make_room() {
+  if (!Priorities(view_.services).in_use()) return std::nullopt;
+  for (const Standing& standing : standings_) {
+    const ServiceDoc& doc = *standing.doc;
+    for (const SlotTarget& slot : standing.targets->slots) {
+      if (!slot.target.none() || slot.move || doc.spec.storage.blocked.contains(slot.slot.index))
+        continue;
+      const NodeId& only = is_global(doc) ? slot.slot.node : slot.waits_for;
+      for (uint32_t node = 0; node < view_.nodes.size(); ++node) {
+        const NodeId& id = view_.nodes[node].id;
+        const uint32_t most = doc.spec.max_replicas_per_node;
+        if ((!only.none() && id != only) || eligibility_.of(doc.spec).bar[node] != Bar::kNone ||
+            refusal(view_, doc, slot.slot, id) != nullptr ||
+            (most != 0 && std::cmp_greater_equal(std::ranges::count(standing.where, node), most)))
+          continue;
+        if (auto move = make_room_on(node, doc, slot.slot)) return move;
+      }
+      if (only.none()) break;  // the other slots have the same choice
+    }
+  }
+  return std::nullopt;
 }
 
 void Rebalancer::rank_targets() {
@@ -487,6 +564,7 @@ std::vector<Move> Rebalancer::moves(const RebalanceLimits& limits) {
   uint32_t under_way = 0;
   for (const Standing& standing : standings_) under_way += standing.under_way;
   if (std::ranges::none_of(standings_, &Standing::movable)) return out;
+  if (const auto move = under_way == 0 ? make_room() : std::nullopt) return {*move};
   const bool invites =
       std::ranges::any_of(view_.nodes, [](const NodeView& node) { return !node.invites.empty(); });
   while (under_way < limits.per_cluster) {

@@ -46,7 +46,9 @@ struct Potential {
 ///
 /// A move for a wish needs a stable node, and may also be of a service under a lease. A move that
 /// depends on other services, by their load or by the room that they leave, needs a node that
-/// invites the service. A provisional single replica moves only while nothing else does.
+/// invites the service. A provisional single replica moves only while nothing else does. So does
+/// a task that makes room for a less important one, which lowers the number of waiting slots
+/// instead.
 [[nodiscard]] std::vector<Move> rebalance(const PlacementView& view, const Assignment& assignment,
                                           const RebalanceLimits& limits = {});
 

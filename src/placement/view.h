@@ -16,6 +16,14 @@ enum class Liveness : uint8_t { kAlive, kSuspect, kDead, kLeft };
 /// For `node.role`. Only a cluster that has imported a Swarm has managers and workers.
 enum class NodeRole : uint8_t { kBoth, kManager, kWorker };
 
+struct Refusal {
+  SlotKey slot;
+  NodeId node;
+  Generation generation = 0;
+  std::string reason;
+  bool operator==(const Refusal&) const = default;
+};
+
 /// One rostered node as placement sees it.
 struct NodeView {
   NodeId id;
@@ -47,6 +55,8 @@ struct NodeView {
   bool name_taken = false;  ///< `name` was another node's host name under Swarm, and means that one
   bool witness = false;     ///< it only votes, so it acts on nothing
   bool other_side = false;  ///< a witness that counts for hosts that this one does not reach
+  /// By service whose GPU or CDI device it lacks. Each counts as a refusal of all its slots.
+  std::map<std::string, Refusal> lacks_device = {};
   bool operator==(const NodeView&) const = default;
 };
 
@@ -65,14 +75,6 @@ struct Seat {
   bool provisional = false;        ///< as in TaskRecord
   uint32_t setbacks = 0;           ///< as in TaskMove
   bool operator==(const Seat&) const = default;
-};
-
-struct Refusal {
-  SlotKey slot;
-  NodeId node;
-  Generation generation = 0;
-  std::string reason;
-  bool operator==(const Refusal&) const = default;
 };
 
 /// All that placement may look at. `nodes` ordered by id, `services` by (created, id), `seats` by

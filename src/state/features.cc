@@ -8,6 +8,7 @@
 #include "state/in_place.h"
 #include "state/json_read.h"
 #include "state/protection.h"
+#include "state/service_spec.h"
 #include "state/shared_writer.h"
 #include "state/swarm_import.h"
 #include "state/sync_choice.h"
@@ -88,6 +89,8 @@ constexpr std::array kFeatures = {
     // No record lists it, or a host that is down could not be muted while its version is unknown.
     Feature{"alert-mutes", "action/alerts/mute/", [](const Value&) { return false; }},
     Feature{kParentRestsFeature, "service/", has_rests},
+    Feature{"priorities", "service/",
+            [](const Value& doc) { return doc["spec"]["Labels"][kPriorityLabel].present(); }},
     Feature{"template-logic", "service/", service_has_template_logic},
     Feature{"template-logic", "secret/", data_has_template_logic},
     Feature{"template-logic", "config/", data_has_template_logic},

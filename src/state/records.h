@@ -255,7 +255,7 @@ struct NodeInfo {
   /// For each service that asks for a GPU or a CDI device: why this host lacks it, or no cause.
   std::vector<Unfit> devices = {};
   std::vector<uint64_t> invites = {};  ///< as in NodeView
-  uint32_t stable = 0;                 ///< as in NodeView; 0 while no service has a wish
+  uint32_t stable = 0;                 ///< as in NodeView; 0 without wishes and priorities
   /// The projects that serve on in a handover until slower ones have stopped, and have had no stop
   /// signal: the stable_hash of each `UNIT/PROJECT`.
   std::vector<uint64_t> stops_later = {};

@@ -231,7 +231,7 @@ Status read_docker_socket(const std::string& value, RunOptions& out) {
   return {};
 }
 
-constexpr std::array<Known, 44> kKnown = {{{"container-name", nullptr},
+constexpr std::array<Known, 45> kKnown = {{{"container-name", nullptr},
                                            {"floating-ip", nullptr},
                                            {"links", nullptr},
                                            {"one-off", nullptr},
@@ -253,6 +253,7 @@ constexpr std::array<Known, 44> kKnown = {{{"container-name", nullptr},
                                            {"rebalance", nullptr},
                                            {"prefer", nullptr},
                                            {"apart", nullptr},
+                                           {"priority", nullptr},
                                            {"pull", nullptr},
                                            {"schedule", nullptr},
                                            {"schedule-exec", nullptr},

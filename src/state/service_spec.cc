@@ -265,6 +265,16 @@ void read_own_labels(const Value& labels, ServiceSpec& spec) {
   if (labels.json()->contains(kRebalanceLabel))
     read_word<bool, 2>(labels[kRebalanceLabel], spec.rebalanced,
                        {{{"auto", true}, {"manual", false}}});
+  if (labels.json()->contains(kPriorityLabel) && labels[kPriorityLabel].read(text)) {
+    const char* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data() + text.starts_with('+'), end, spec.priority);
+    if (read.ec != std::errc{} || read.ptr != end || spec.priority > kMaxPriority ||
+        spec.priority < -kMaxPriority)
+      labels[kPriorityLabel].refuse(
+          "'" + text +
+          "' is not a whole number of up to 1000000000. Use 10, for example, for a service that "
+          "is more important than the others, or -10 for one that is less so");
+  }
   bool unless_completed = false;
   if (labels.json()->contains(kRestartLabel))
     read_word<bool, 1>(labels[kRestartLabel], unless_completed, {{{"unless-completed", true}}});
@@ -492,6 +502,8 @@ Result<ServiceSpec> parse_service_spec(std::string_view json) {
   read_dependencies(spec);
   spec.prefer = label_entries(spec, kPreferLabel);
   spec.apart = label_entries(spec, kApartLabel);
+  spec.uses_devices =
+      spec.labels.contains("io.kith.gpus") || spec.labels.contains("io.kith.device-requests");
   if (auto unit = host_unit_in(spec.labels))
     spec.unit = std::make_shared<const HostUnit>(std::move(*unit));
   read_stop_timeout(spec);

@@ -175,6 +175,8 @@ struct ServiceSpec {
   ScheduleLabels schedule = {};
   std::vector<std::string> prefer = {};  ///< the constraints of io.kith.prefer, as written
   std::vector<std::string> apart = {};   ///< the services of io.kith.apart, as written
+  int32_t priority = 0;                  ///< the label io.kith.priority
+  bool uses_devices = false;             ///< it asks Docker for a GPU or a CDI device
   /// The label io.kith.in-place. Null without it, and if it is unreadable.
   std::shared_ptr<const HostUnit> unit = {};
 };
@@ -184,6 +186,8 @@ constexpr const char* kRebalanceLabel = "io.kith.rebalance";
 constexpr const char* kPreferLabel = "io.kith.prefer";
 constexpr const char* kApartLabel = "io.kith.apart";
 constexpr size_t kMaxWishes = 256;  ///< entries of each of those two
+constexpr const char* kPriorityLabel = "io.kith.priority";
+constexpr int32_t kMaxPriority = 1'000'000'000;  ///< and its negative is the least
 
 /// It has io.kith.rebalance=manual, which says more than the default for one replica.
 [[nodiscard]] inline bool is_moved_by_hand(const ServiceSpec& spec) {

@@ -8,8 +8,9 @@ namespace kith {
 namespace {
 
 /// In the order of MoveCause. They are stored, and never change.
-constexpr std::array<std::string_view, 10> kCauseNames = {
-    "", "down", "drained", "unfit", "failed", "requested", "spread", "share", "preferred", "apart"};
+constexpr std::array<std::string_view, 12> kCauseNames = {
+    "",       "down",  "drained",   "unfit", "failed",    "requested",
+    "spread", "share", "preferred", "apart", "displaced", "room"};
 
 /// A slot that has stayed for this long begins again with the shortest wait.
 constexpr std::chrono::milliseconds kSetbacksLast = std::chrono::hours(3);
@@ -32,6 +33,10 @@ std::string because(MoveCause cause, const std::string& from, const std::string&
       return "io.kith.prefer asks for " + to;
     case MoveCause::kApart:
       return "io.kith.apart separates it from a service on " + from;
+    case MoveCause::kDisplaced:
+      return "a more important service needed its room on " + from;
+    case MoveCause::kMakesRoom:
+      return "that made room on " + from + " for a service that was waiting";
     case MoveCause::kNone:
     case MoveCause::kRequested:
       break;

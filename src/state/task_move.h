@@ -19,6 +19,8 @@ enum class MoveCause : uint8_t {
   kShare,  ///< for load: the new host has joined or returned
   kPreferred,
   kApart,
+  kDisplaced,  ///< a more important task has its room
+  kMakesRoom,  ///< for a less important task that waits
 };
 
 /// How a slot came to its host. Restarts and updates there keep it.
@@ -30,7 +32,8 @@ struct TaskMove {
   uint32_t setbacks = 0;
 
   [[nodiscard]] bool for_wish() const {
-    return cause == MoveCause::kPreferred || cause == MoveCause::kApart;
+    return cause == MoveCause::kPreferred || cause == MoveCause::kApart ||
+           cause == MoveCause::kMakesRoom;
   }
   /// `from h1 to h2, because h1 was drained`
   [[nodiscard]] std::string words(const std::string& to) const;

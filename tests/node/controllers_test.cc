@@ -267,16 +267,20 @@ TEST_CASE("device controller: reports for each service whether this host has its
         asked[0].id,
         StorageAnswer{.host = std::make_shared<HostFacts>(HostFacts{.devices = devices})}};
     controller.host_event(found, bench.core.now);
-    return failover_input(bench.ctx).devices.at("films");
+    bench.run(std::chrono::seconds(1));
+    const auto& lacking = bench.ctx.work.nodes().at(0).lacks_device;
+    return !failover_input(bench.ctx).devices.at("films").contains(bench.ctx.self()) ? "unknown"
+           : lacking.contains("films") ? lacking.at("films").reason
+                                       : "";
   };
   REQUIRE(bench.ask(CreateService{spec_of("web")}));
   CHECK(bench.take<ProbeStorage>().empty());
 
   REQUIRE(bench.ask(CreateService{spec_of("films", "", R"(,"Labels":{"io.kith.gpus":"all"})")}));
-  CHECK(answer(HostDevices{}).at(bench.ctx.self()).starts_with("it uses a GPU, and n1 lacks"));
+  CHECK(answer(HostDevices{}).starts_with("it uses a GPU, and n1 lacks"));
   bench.run(DeviceController::kAskAgain);
-  CHECK(answer(HostDevices{.gpu_vendor = "nvidia"}).at(bench.ctx.self()).empty());
+  CHECK(answer(HostDevices{.gpu_vendor = "nvidia"}).empty());
   bench.run(DeviceController::kAskAgain);
-  CHECK(answer(std::nullopt).empty());
+  CHECK(answer(std::nullopt) == "unknown");
   CHECK_FALSE(failover_input(bench.ctx).devices.contains("web"));
 }

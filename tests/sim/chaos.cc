@@ -21,8 +21,12 @@ constexpr Duration kRest = 5s;
 /// Plays faults on a world. What a fault began it ends itself, at the latest when the chaos does.
 class Player {
  public:
-  Player(World& world, Duration length, FakeCopiers* copiers, FakeUnit* unit)
-      : world_(world), copiers_(copiers), unit_(unit), end_(world.now() + length) {}
+  Player(World& world, Duration length, FakeCopiers* copiers, FakeUnit* unit, bool ranked)
+      : world_(world),
+        copiers_(copiers),
+        unit_(unit),
+        ranked_(ranked),
+        end_(world.now() + length) {}
 
   void begin(const Fault& fault) {
     at_ = fault.host % world_.size();
@@ -42,6 +46,8 @@ class Player {
   void play(FaultKind kind) {
     switch (kind) {
       case FaultKind::kEdit:
+      case FaultKind::kPriority:
+        if (ranked_) return people::edit_ranked_service(world_, at_, rng_);
         if (unit_ != nullptr) return unit_->act(rng_);
         return (copiers_ != nullptr ? people::edit_copied_service : people::edit_service)(
             world_, at_, rng_);
@@ -283,6 +289,7 @@ class Player {
   World& world_;
   FakeCopiers* copiers_;  ///< null in a run without copies
   FakeUnit* unit_;
+  bool ranked_;
   Instant end_;
   size_t at_ = 0;
   size_t other_ = 0;
@@ -371,7 +378,8 @@ Duration play(World& world, const RunShape& shape, bool stop_at_violation) {
   if (!world.run_until([&] { return world.converged(); }, kMeet))
     world.violated("start", "the hosts do not find each other within 30 s");
   world.run_for(kRest);
-  Player player(world, shape.length, copiers, unit);
+  Player player(world, shape.length, copiers, unit,
+                std::ranges::count(shape.kinds, FaultKind::kPriority) != 0);
   const Instant begun = world.now();
   for (const Fault& fault : schedule_of(shape)) {
     world.run_for(begun + fault.at - world.now());

@@ -199,11 +199,17 @@ class MoveChecker final : public Checker {
                                                       slots_on(from.id) >= slots_on(at.id()) + 2);
       const bool changed = old->generation != doc->generation;
       const bool asked = begun.moved.cause == MoveCause::kRequested;
+      // Other services decide where one with reservations has room.
+      const bool for_room =
+          takes_room(doc->spec) &&
+          (begun.moved.cause == MoveCause::kMakesRoom ||
+           std::ranges::binary_search(view.nodes[*find_node(view, at.id())].invites,
+                                      invite_mark(doc->name)));
       const auto what = [&] {
         return at.name() + " replaces " + begun.slot.text() + ", which runs on " + from.name;
       };
       expect(world, "replacements",
-             must_leave(*doc, from) || changed || spreads || for_wish || asked ||
+             must_leave(*doc, from) || changed || spreads || for_wish || asked || for_room ||
                  known.arrived.contains(doc->name),
              [&] { return what() + ", without a reason"; });
       expect(world, "causes", begun.moved.cause != MoveCause::kNone,

@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 
+#include "check_priorities.h"
 #include "checker.h"
 #include "engine/rollout.h"
 #include "node/edits/edit_rollout.h"
@@ -81,7 +82,7 @@ class SlotChecker final : public Checker {
         const auto waits = [&] {
           return lacks_storage(world, node, slot) || outvoted(world, node, *doc) ||
                  backs_off(world, slot) || refused(world, node, slot) ||
-                 awaited(world, node, *doc, slot);
+                 awaited(world, node, *doc, slot) || lacks_room(world, node, *doc, slot);
         };
         judge("slots", copies == 1 || (copies == 0 && waits()),
               [&] { return slot.text() + " runs " + std::to_string(copies) + " times"; });
@@ -230,8 +231,10 @@ class SlotChecker final : public Checker {
       for (const ContainerInfo* container : world.host(i).engine().running())
         copies += container->slot.service == name ? 1 : 0;
       const SlotKey slot{name, 0, entry->first};
-      const bool may_lack = copies == 0 && (takes_nothing(node, entry->first) ||
-                                            backs_off(world, slot) || refused(world, node, slot));
+      const bool may_lack =
+          copies == 0 && (takes_nothing(node, entry->first) || backs_off(world, slot) ||
+                          refused(world, node, slot) ||
+                          lacks_room(world, node, *node.catalog().services().at(name), slot));
       judge("global slots", copies == wanted || may_lack, [&] {
         return name + " runs " + std::to_string(copies) + " times on " + world.host(i).name();
       });

@@ -8,9 +8,11 @@
 #include <utility>
 #include <vector>
 
+#include "check_priorities.h"
 #include "checker.h"
 #include "lease/lease.h"
 #include "placement/constraint.h"
+#include "placement/eligibility.h"
 #include "state/job.h"
 #include "world.h"
 
@@ -42,7 +44,7 @@ class StopChecker final : public Checker {
     const SimHost& at = world.host(host);
     if (!at.agent_up() || at.is_clone()) return;
     count("stops");
-    if (asked_for(at, container)) return;
+    if (asked_for(world, at, container)) return;
     if (!known_healthy_.contains(container.task_id)) return;  // its start came about just now
     const Rank mine{term_of(container), at.id()};
     const auto& copies = ran_[container.slot];
@@ -98,7 +100,7 @@ class StopChecker final : public Checker {
         container.attachments = made->second.info.attachments;
         container.run_until = made->second.info.run_until;
       }
-      if (asked_for(at, container)) known_healthy_.erase(task.id);
+      if (asked_for(world, at, container)) known_healthy_.erase(task.id);
       const auto known = known_healthy_.find(task.id);
       if (known == known_healthy_.end() || at.is_clone() || replaced_here(world, at, task)) return;
       expect(world, "stops confirmed", confirmed(at, task, known->second), [&] {
@@ -168,7 +170,7 @@ class StopChecker final : public Checker {
     });
   }
 
-  static bool asked_for(const SimHost& at, const ContainerInfo& container) {
+  static bool asked_for(const World& world, const SimHost& at, const ContainerInfo& container) {
     const Node& node = at.node();
     if (node.leaving() || lost_addresses(node, container.attachments)) return true;
     if (lost_partner(at, container)) return true;
@@ -184,7 +186,7 @@ class StopChecker final : public Checker {
     if (doc.id != container.service_id || doc.generation != container.generation) return true;
     const uint32_t first = is_job(doc.spec) ? 0 : 1;
     if (!is_global(doc.spec) && container.slot.index >= first + doc.spec.replicas) return true;
-    if (completed(doc, container.slot)) return true;
+    if (completed(doc, container.slot) || is_crowded_out(world, at.index(), doc)) return true;
     // Not moved, but ended.
     const SlotTarget* slot = node.work().assignment().find(container.slot);
     // A single writer of shared storage ends before it starts on the host that it moves to.
@@ -195,7 +197,8 @@ class StopChecker final : public Checker {
         first_unmet(doc.spec.constraints, node.work().nodes()[*self]))
       return true;
     if (!container.slot.node.none() || is_job(doc.spec) || doc.spec.failover == Failover::kPinned ||
-        nowhere_else(node, container.slot)) {
+        nowhere_else(node, container.slot) ||
+        (takes_room(doc.spec) && slot != nullptr && slot->target.none())) {
       if (!container.slot.node.none() && container.slot.node != at.id()) return true;
       const auto entry = node.catalog().roster().find(at.id());
       if (entry != node.catalog().roster().end() &&

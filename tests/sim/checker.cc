@@ -17,6 +17,7 @@ std::vector<std::unique_ptr<Checker>> all_checkers() {
   all.push_back(check_slots());
   all.push_back(check_starts());
   all.push_back(check_moves());
+  all.push_back(check_priorities());
   all.push_back(check_stops());
   all.push_back(check_takeovers());
   all.push_back(check_leases());

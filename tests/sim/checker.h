@@ -110,6 +110,7 @@ class Checker {
 [[nodiscard]] std::unique_ptr<Checker> check_stops();
 [[nodiscard]] std::unique_ptr<Checker> check_starts();
 [[nodiscard]] std::unique_ptr<Checker> check_moves();
+[[nodiscard]] std::unique_ptr<Checker> check_priorities();
 [[nodiscard]] std::unique_ptr<Checker> check_takeovers();
 [[nodiscard]] std::unique_ptr<Checker> check_leases();
 [[nodiscard]] std::unique_ptr<Checker> check_limits();

@@ -10,11 +10,11 @@ namespace kith::sim {
 namespace {
 
 constexpr std::array<std::string_view, kFaultKinds> kNames = {
-    "edit",     "kill",    "crash",     "freeze", "stall",    "partition", "oneway",
-    "loss",     "reorder", "link",      "clock",  "full",     "losedisk",  "clone",
-    "exit",     "vanish",  "unhealthy", "engine", "slowpull", "badstart",  "flood",
-    "drain",    "leave",   "noderm",    "rotate", "storage",  "wipe",      "copier",
-    "blackout", "worn",    "operation", "owner",  "past",     "life",      "commits"};
+    "edit",      "kill",    "crash",    "freeze",   "stall",    "partition", "oneway",    "loss",
+    "reorder",   "link",    "clock",    "full",     "losedisk", "clone",     "exit",      "vanish",
+    "unhealthy", "engine",  "slowpull", "badstart", "flood",    "drain",     "leave",     "noderm",
+    "rotate",    "storage", "wipe",     "copier",   "blackout", "worn",      "operation", "owner",
+    "past",      "life",    "commits",  "priority"};
 
 constexpr size_t kHostsOfOnePace = 10;  ///< more hosts, more faults at a time
 constexpr size_t kMaxPace = 4;

@@ -47,8 +47,10 @@ enum class FaultKind : uint8_t {
   kPast,       ///< in the place of all others: past.h
   kLife,       ///< in the place of all others: life.h
   kCommits,    ///< in the place of all others: commit_scene.h
+  kPriority,   ///< an edit. With this kind, all edits are of services with priorities and much
+               ///< memory.
 };
-constexpr size_t kFaultKinds = 35;
+constexpr size_t kFaultKinds = 36;
 
 [[nodiscard]] std::string_view name_of(FaultKind kind);
 [[nodiscard]] std::optional<FaultKind> fault_kind(std::string_view name);

@@ -1,7 +1,7 @@
 # Whole Nodes in virtual time: tests/sim/README.md.
 sim_lib = static_library('sim',
   files('adversary.cc', 'copied_hosts.cc', 'check_addresses.cc', 'check_documents.cc', 'check_growth.cc', 'check_jobs.cc', 'check_leases.cc', 'check_limits.cc', 'check_lineage.cc', 'check_membership.cc',
-        'check_moves.cc', 'check_placement.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
+        'check_moves.cc', 'check_placement.cc', 'check_priorities.cc', 'check_rollouts.cc', 'check_slots.cc', 'check_starts.cc', 'check_stops.cc', 'check_storage.cc', 'check_takeovers.cc', 'checker.cc', 'defects.cc', 'effects_digest.cc', 'event_queue.cc',
         'fake_copiers.cc', 'fake_disk.cc', 'fake_engine.cc', 'fake_storage.cc', 'faults.cc', 'history.cc', 'made_signatures.cc', 'check_objects.cc', 'past.cc', 'network.cc', 'people.cc', 'people_copies.cc',
         'rollout_bound.cc', 'scale.cc', 'sim_host.cc', 'world.cc', 'world_look.cc', 'check_forecast.cc', 'check_schedules.cc', 'fake_execs.cc', 'check_succession.cc',
         'fake_output.cc', 'check_commits.cc'),
@@ -38,7 +38,7 @@ test_sim = executable('test_sim',
         'adversary_stranger_test.cc', 'chaos_test.cc', 'clock_test.cc', 'copies_test.cc', 'discovery_test.cc', 'takeover_test.cc', 'digest_test.cc', 'disk_test.cc', 'fault_test.cc', 'forecast_test.cc', 'generic_test.cc', 'job_test.cc', 'join_test.cc',
         'keys_test.cc', 'lifecycle_test.cc', 'manual_test.cc', 'majority_test.cc', 'overlay_test.cc', 'partition_test.cc', 'pinned_test.cc', 'rollout_edits_test.cc', 'rollout_test.cc',
         'scale_test.cc', 'scenario_test.cc', 'service_test.cc', 'shared_writer_test.cc', 'swarm_test.cc', 'start_test.cc', 'storage_test.cc', 'tunnel_test.cc', 'versions_test.cc', 'anonymous_test.cc', 'policy_change_test.cc', 'freeze_test.cc', 'schedule_test.cc', 'alone_test.cc',
-        'moves_test.cc', 'removal_test.cc', 'return_test.cc', 'identity_test.cc'),
+        'moves_test.cc', 'priority_test.cc', 'removal_test.cc', 'return_test.cc', 'identity_test.cc'),
   dependencies: [sim, io, test_deps], link_args: exe_link_args, override_options: computing)
 # The longest of all: in two parts, and begun first, so that no core waits for it.
 test('sim', test_sim, args: '--source-file-exclude=*/chaos_test.cc', suite: 'sim', timeout: 600, priority: 1)

@@ -78,21 +78,47 @@ void edit_named(World& world, size_t host, const std::string& name, Rng& rng) {
   send(world, host, std::move(*update));
 }
 
+void add_label(std::string& spec, const std::string& label, const std::string& value) {
+  const std::string entry = "\"" + label + "\":\"" + value + "\"";
+  const std::string labels = R"("Labels":{)";
+  if (const size_t at = spec.find(labels); at != std::string::npos)
+    spec.insert(at + labels.size(), entry + ",");
+  else
+    spec.insert(1, labels + entry + "},");
+}
+
 }  // namespace
 
+std::string ranked_spec(const std::string& name, uint32_t replicas, int32_t priority, int64_t gib) {
+  std::string spec = World::spec(name, replicas, "nginx");
+  add_label(spec, kPriorityLabel, std::to_string(priority));
+  return spec.insert(
+      spec.find(R"("ContainerSpec")"),
+      R"("Resources":{"Reservations":{"MemoryBytes":)" + std::to_string(gib << 30) + "}},");
+}
+
+void edit_ranked_service(World& world, size_t host, Rng& rng) {
+  constexpr std::array kRanked = {"s0", "s1", "s2", "s3", "s4", "s5", "each", "stored", "by-hand"};
+  if (!world.host(host).agent_up()) return;
+  const size_t which = rng.below(kRanked.size());
+  const std::string name = kRanked.at(which);
+  const std::string spec = ranked_spec(
+      name, static_cast<uint32_t>(1 + rng.below(name == "stored" ? 1 : 3)),
+      static_cast<int32_t>(rng.below(5)) - 2, static_cast<int64_t>(1 + (which + world.seed()) % 5));
+  auto update = world.edit_of(host, name, {}, {});
+  if (!update) return create(world, host, spec);
+  auto& edit = std::get<UpdateService>(*update);
+  if (rng.chance(1, 8)) return (void)world.edit(host, RemoveService{edit.id});
+  edit.spec_json = spec;
+  send(world, host, std::move(*update));
+}
+
 std::string with_wishes(const World& world, std::string spec, Rng& rng) {
-  const auto add = [&](const std::string& label, const std::string& value) {
-    const std::string entry = "\"" + label + "\":\"" + value + "\"";
-    const std::string labels = R"("Labels":{)";
-    if (const size_t at = spec.find(labels); at != std::string::npos)
-      spec.insert(at + labels.size(), entry + ",");
-    else
-      spec.insert(1, labels + entry + "},");
-  };
   if (rng.chance(1, 4) && spec.find("Global") == std::string::npos)
-    add(kPreferLabel, (rng.chance(3, 4) ? "node.hostname==" : "node.hostname!=") +
-                          world.host(rng.below(world.size())).name());
-  if (rng.chance(1, 4)) add(kApartLabel, kServices[rng.below(kServices.size())]);
+    add_label(spec, kPreferLabel,
+              (rng.chance(3, 4) ? "node.hostname==" : "node.hostname!=") +
+                  world.host(rng.below(world.size())).name());
+  if (rng.chance(1, 4)) add_label(spec, kApartLabel, kServices[rng.below(kServices.size())]);
   return spec;
 }
 

@@ -19,6 +19,10 @@ void edit_copied_service(World& world, size_t host, Rng& rng);
 /// One of those: `kept` (and `mate`, which shares a volume with it), `quorum`, `hasty` or `moved`.
 [[nodiscard]] std::string copied_spec(const std::string& name, uint32_t copies,
                                       uint32_t replicas = 1, const std::string& image = "nginx");
+/// The same for a service with a priority, which reserves so much memory that few fit on a host.
+void edit_ranked_service(World& world, size_t host, Rng& rng);
+[[nodiscard]] std::string ranked_spec(const std::string& name, uint32_t replicas, int32_t priority,
+                                      int64_t gib);
 /// More edits at once than may wait.
 void flood(World& world, size_t host, Rng& rng);
 void rotate_key(World& world, size_t host, Rng& rng);

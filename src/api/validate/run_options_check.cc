@@ -145,8 +145,8 @@ Answer<void> check_kith_labels(const Json& spec) {
                        "containers. Put it under deploy.labels, or use --label");
   const Json& of_containers =
       kith::field(kith::field(kith::field(spec, "TaskTemplate"), "ContainerSpec"), "Labels");
-  for (const char* label :
-       {kFloatingLabel, kPortAddressesLabel, kClientIpLabel, kPreferLabel, kApartLabel})
+  for (const char* label : {kFloatingLabel, kPortAddressesLabel, kClientIpLabel, kPreferLabel,
+                            kApartLabel, kPriorityLabel})
     if (checked && !all.contains(label) && !kith::field(of_containers, label).is_null())
       checked = fail(ErrorCode::kInvalid,
                      std::string(label) +

@@ -16,7 +16,16 @@ namespace {
 constexpr uint64_t kDeviceProbe = UINT64_MAX;  // StorageController counts its own from 1
 
 bool asks_for_devices(const ServiceDoc& service) {
-  return !device_requests(service.spec.labels).empty();
+  return service.spec.uses_devices;
+}
+
+bool has_judged(const NodeInfo* info, const std::string& service) {
+  return info != nullptr && std::ranges::count(info->devices, service, &Unfit::set) != 0;
+}
+
+bool has_devices(const NodeInfo* info, const std::string& service) {
+  return has_judged(info, service) &&
+         std::ranges::find(info->devices, service, &Unfit::set)->cause.empty();
 }
 
 }  // namespace
@@ -25,17 +34,37 @@ void DeviceController::document_changed(const std::string& key, const ServiceDoc
   const std::string prefix = service_key({});
   if (!key.starts_with(prefix)) return;
   const auto service = ctx_.catalog.services().find(key.substr(prefix.size()));
-  if (service != ctx_.catalog.services().end() && asks_for_devices(*service->second))
-    ask_at_ = now.mono;
+  if (service != ctx_.catalog.services().end() && asks_for_devices(*service->second)) ask_now(now);
 }
 
 void DeviceController::host_event(HostEvent& event, Now now) {
-  if (std::holds_alternative<EngineUp>(event)) ask_at_ = now.mono;
+  if (std::holds_alternative<EngineUp>(event)) ask_now(now);
   if (const auto* found = std::get_if<StorageFound>(&event); found && found->id == kDeviceProbe)
     judge(found->answer && found->answer->host ? found->answer->host->devices : std::nullopt, now);
 }
 
+void DeviceController::ask_now(Now now) {
+  ask_at_ = now.mono;
+  const auto asks = [](const auto& one) { return asks_for_devices(*one.second); };
+  if (std::ranges::any_of(ctx_.catalog.services(), asks)) awaited_until_ = now.mono + kPatience;
+}
+
+/// Until this host has said whether it has the devices, placement may take it for one that does. If
+/// it has not, another host may be about to say that it does.
+void DeviceController::amend(Situation& situation) const {
+  if (awaited_until_ == kNever) return;
+  for (auto& [slot, facts] : situation.slots)
+    if (const auto service = situation.services.find(slot.service);
+        service != situation.services.end() && asks_for_devices(*service->second) &&
+        !has_devices(ctx_.catalog.info(ctx_.self()), slot.service))
+      facts.unstartable = true;
+}
+
 void DeviceController::advance(Now now) {
+  if (now.mono >= awaited_until_) {
+    awaited_until_ = kNever;
+    ctx_.pass.request();
+  }
   if (now.mono < ask_at_) return;
   const auto asks = [](const auto& one) { return asks_for_devices(*one.second); };
   const bool needed = ctx_.engine.up() && std::ranges::any_of(ctx_.catalog.services(), asks);
@@ -60,10 +89,7 @@ void DeviceController::describe_failover(FailoverInput& input) const {
     if (!asks_for_devices(service)) continue;
     auto& by_host = input.devices[service.name];
     for (const NodeView& node : input.view.nodes)
-      if (const NodeInfo* info = ctx_.catalog.info(node.id))
-        if (const auto at = std::ranges::find(info->devices, service.name, &Unfit::set);
-            at != info->devices.end())
-          by_host[node.id] = at->cause;
+      if (has_judged(ctx_.catalog.info(node.id), service.name)) by_host.insert(node.id);
   }
 }
 

@@ -8,6 +8,7 @@
 #include "node/store/storage_view.h"
 #include "node/store/work.h"
 #include "placement/eligibility.h"
+#include "placement/priority.h"
 #include "placement/wishes.h"
 #include "state/image_pin.h"
 #include "state/listed_images.h"
@@ -51,6 +52,8 @@ MoveCause cause_of_leaving(const TaskRecord& task, const ServiceDoc& doc, const 
   const auto home = doc.homes.find(task.slot.index);
   if (work.storage().copy_set_of(task.slot) != nullptr) return MoveCause::kUnfit;
   if (sent || (home != doc.homes.end() && home->second == self)) return MoveCause::kRequested;
+  if (!present(task) && !outranked_on(*from, doc, task.slot, view, work.assignment()).empty())
+    return MoveCause::kDisplaced;
   if (present(task) || first_unmet(doc.spec.constraints, node)) return MoveCause::kUnfit;
   // A task under a lease has stopped to make way.
   if (const auto unmet = unmet_wishes(view, work.assignment(), doc);

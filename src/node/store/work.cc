@@ -66,6 +66,9 @@ NodeView node_view(const RosterDoc& doc, const NodeInfo* info, Liveness liveness
   node.weight = info->weight;
   node.invites = info->invites;
   node.stable = info->stable;
+  for (const Unfit& verdict : info->devices)
+    if (!verdict.cause.empty())
+      node.lacks_device[verdict.set] = {{verdict.set, 0, {}}, node.id, 0, verdict.cause};
   return node;
 }
 

@@ -103,7 +103,9 @@ void ArrivalController::reconcile(Now now) {
   due_ = kNever;
   for (const auto& [name, until] : invited_) due_ = std::min(due_, until);
   stable_ = 0;
-  const auto wishes = [](const auto& service) { return has_wishes(service.second->spec); };
+  const auto wishes = [](const auto& service) {
+    return has_wishes(service.second->spec) || service.second->spec.priority != 0;
+  };
   if (available_since_ != kNever && std::ranges::any_of(ctx_.catalog.services(), wishes)) {
     while (stable_ <= kMaxSetbacks && now.mono >= available_since_ + stable_wait(stable_))
       ++stable_;

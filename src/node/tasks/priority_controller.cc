@@ -1,0 +1,71 @@
+#include "node/tasks/priority_controller.h"
+
+#include <algorithm>
+
+#include "engine/plan.h"
+#include "node/store/replica.h"
+#include "node/store/work.h"
+
+namespace kith {
+
+const NodeView* PriorityController::rationed_node() const {
+  const auto ranked = [](const auto& service) { return service.second->spec.priority != 0; };
+  if (std::ranges::none_of(ctx_.catalog.services(), ranked)) return nullptr;
+  const auto self = std::ranges::find(ctx_.work.nodes(), ctx_.self(), &NodeView::id);
+  return self == ctx_.work.nodes().end() ? nullptr : &*self;
+}
+
+std::vector<Occupant> PriorityController::occupants(bool stopping_too) const {
+  std::vector<Occupant> out;
+  tasks_.each_task([&](const TaskRecord& task) {
+    const auto service = ctx_.catalog.services().find(task.slot.service);
+    if (service == ctx_.catalog.services().end() || service->second->id != task.service_id ||
+        !takes_room(service->second->spec))
+      return;
+    // One that was scaled away is about to stop.
+    const bool stays = present(task) && wants(*service->second, task.slot);
+    if (stays || (stopping_too && task.state <= TaskState::kRunning))
+      out.push_back({task.slot, service->second.get(), task.created});
+  });
+  return out;
+}
+
+void PriorityController::amend(Situation& situation) const {
+  const NodeView* node = rationed_node();
+  if (node == nullptr) return;
+  const Priorities priorities(ctx_.work.view().services);
+  const std::vector<Occupant> here = occupants(false);
+  for (const auto& [slot, rival] : displaced_on(*node, here, priorities)) {
+    SlotFacts& facts = situation.slots[slot];
+    facts.evicted = true;
+    facts.displaced_by = rival;
+  }
+  for (auto& [slot, facts] : situation.slots) {
+    const auto service = situation.services.find(slot.service);
+    if ((facts.target != node->id && facts.move_to != node->id) ||
+        service == situation.services.end() || !takes_room(service->second->spec) ||
+        std::ranges::count(here, slot, &Occupant::slot) != 0)
+      continue;
+    std::vector<Occupant> with_it = here;
+    with_it.push_back({slot, service->second.get(), WallTime{INT64_MAX}});
+    const auto displaced = displaced_on(*node, std::move(with_it), priorities);
+    facts.unstartable = facts.unstartable || displaced.contains(slot);
+    facts.displaces = !displaced.empty();
+  }
+}
+
+Result<Reason> PriorityController::hold_start(StartTask& start) {
+  const NodeView* node = rationed_node();
+  if (node == nullptr) return Reason{};
+  const std::vector<Occupant> all = occupants(true);
+  const auto in_the_way = displaced_on(*node, all, Priorities(ctx_.work.view().services));
+  if (in_the_way.empty() || std::ranges::count(all, start.slot, &Occupant::slot) == 0)
+    return Reason{};
+  const auto& [slot, rival] = *in_the_way.begin();
+  return Reason{ReasonCode::kAwaitingRoom,
+                start.slot,
+                node->name,
+                {slot == start.slot ? rival : slot.text()}};
+}
+
+}  // namespace kith
