@@ -23,4 +23,5 @@ api_sources = files('api_server.cc', 'container_names.cc', 'native/backup_api.cc
   'native/admission_api.cc',
   'projects/hosts_api.cc', 'storage/volume_list.cc',
   'restores/restore_api.cc', 'restores/points_api.cc', 'images/updates_api.cc', 'images/update_duties.cc',
-  'images/deploy_log.cc', 'images/image_fetches.cc')
+  'images/deploy_log.cc', 'images/image_fetches.cc',
+  'usage/readings.cc', 'usage/usage_api.cc', 'usage/usage_meter.cc')

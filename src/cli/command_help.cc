@@ -41,6 +41,7 @@ const std::map<std::string, std::string>& examples() {
       {"kith events", "kith events -f --since 10m"},
       {"kith exec", "kith exec db psql -U postgres\nkith exec -it shop_web.2 sh"},
       {"kith explain", "kith explain web\nkith explain web.2"},
+      {"kith stats", "kith stats\nkith stats wiki"},
       {"kith history", "kith history\nkith history wiki --since 30d"},
       {"kith images", "kith images push own:1"},
       {"kith images push", "kith images push own:1\nkith images push own:1 nas"},
@@ -144,7 +145,8 @@ std::vector<HelpSection> help_sections() {
            {"node", "rebalance", "images", "key", "leave", "uninstall", "agent"}},
           {"Check and back up, for both",
            {"status", "doctor", "ui", "alerts", "snapshot"},
-           {"history", "explain", "events", "conflicts", "volume", "dns", "schedule", "update"}}};
+           {"stats", "history", "explain", "events", "conflicts", "volume", "dns", "schedule",
+            "update"}}};
 }
 
 std::string words_of(const CommandHelp& command) {

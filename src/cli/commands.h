@@ -33,6 +33,8 @@ int show_name(const AgentClient& agent, const std::string& name, const std::stri
 /// `name`: a project, a service or a host. Both may be empty.
 int show_history(const AgentClient& agent, const std::string& name, const std::string& since,
                  Format format);
+/// `name`: a project or a service; empty: all.
+int show_stats(const AgentClient& agent, const std::string& name, Format format);
 int show_events(const AgentClient& agent, bool follow, const std::string& since, Format format);
 /// How much of a log.
 struct LogChoice {

@@ -1059,6 +1059,11 @@ class CommandLine {
                       [&o] { return list_containers(o.agent(), o.stack, o.all, o.shape()); });
     ps->add_flag("-a,--all", o.all, "Also show stopped containers");
     project_option(ps, "NAME,", "all");
+    project_option(
+        add_cut_table(app_, "stats",
+                      "Show the processor and memory use of projects, services and hosts",
+                      [&o] { return show_stats(o.agent(), o.stack.name, o.shape()); }),
+        "NAME,", "all");
     add_table(app_, "explain", "Explain a service's state, and why its tasks run where they do",
               [&o] { return show_explanation(o.agent(), o.slot, o.shape()); })
         ->add_option("NAME", o.slot, "A service, such as web, or a replica, such as web.2")

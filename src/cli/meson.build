@@ -16,5 +16,5 @@ cli_sources = files('alert_commands.cc', 'backup_commands.cc', 'cause_view.cc', 
   'snapshots/recovery_file.cc',
   'import/import_command.cc', 'import/kept_volumes.cc', 'import/swarm_facts.cc', 'import/swarm_marks.cc', 'import/swarm_nodes.cc',
   'import/swarm_plan.cc', 'import/swarm_secrets.cc', 'import/swarm_services.cc', 'import/swarm_way_back.cc',
-  'history_command.cc', 'host_logs.cc', 'host_view.cc',
+  'history_command.cc', 'stats_command.cc', 'host_logs.cc', 'host_view.cc',
   'node_commands.cc', 'named_network.cc', 'private_output.cc', 'update_command.cc', 'update_pins.cc')

@@ -23,7 +23,6 @@ namespace {
 
 // How old an answer may be. The web client polls at least as rarely.
 constexpr Duration kStateAge = std::chrono::milliseconds(500);
-constexpr Duration kOwnUsageAge = std::chrono::seconds(1);
 constexpr Duration kProjectsAge = std::chrono::milliseconds(1500);
 constexpr Duration kSurveyAge = std::chrono::milliseconds(2500);
 constexpr Duration kSurvivalAge = std::chrono::seconds(4);  ///< runs placement for every host
@@ -100,8 +99,7 @@ class Dashboard::Server {
                  }),
         snapshots_(calls_, {"GET", "/kith/v1/snapshots?all=1", {}, {}}, kRelayTimeout),
         updates_(calls_, {"POST", "/kith/v1/updates", {}, "{}"}, kUpdatesTimeout),
-        logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }),
-        meter_(loop) {
+        logs_(loop, [this](const HttpRequestHead& request) { return logins_.logged_in(request); }) {
     api_.mount([this](const ExchangePtr& exchange, Access access) {
       return access == Access::kAdmin ? from_socket(exchange) : from_browser(exchange);
     });
@@ -144,7 +142,8 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.share(c, [&] { return events_json(s.cluster_); }); }},
         {{"GET", "/ui/api/history", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/history", kStateAge); }},
-        {{"GET", "/ui/api/usage", kAdmin}, [](Server& s, const Call& c) { s.all_usage(c); }},
+        {{"GET", "/ui/api/stats", kAdmin},
+         [](Server& s, const Call& c) { s.relay(c, "/kith/v1/stats?span=15", kSurveyAge); }},
         {{"GET", "/ui/api/volumes", kAdmin},
          [](Server& s, const Call& c) { s.relay(c, "/kith/v1/volumes?sizes=0", kSurveyAge); }},
         {{"GET", "/ui/api/volume-sizes", kAdmin},
@@ -204,7 +203,6 @@ class Dashboard::Server {
          [](Server& s, const Call& c) { s.logins_.revoke_all(c.exchange); }},
         {{"DELETE", "/kith/v1/ui/logins/{id}", kAdmin},
          [](Server& s, const Call& c) { s.logins_.revoke(c.exchange, c.argument); }},
-        {{"GET", "/kith/v1/usage", kAdmin}, [](Server& s, const Call& c) { s.own_usage(c); }},
     };
     return kRows;
   }
@@ -302,20 +300,6 @@ class Dashboard::Server {
                    });
   }
 
-  void own_usage(const Call& call) {
-    answers_.answer(call.exchange, "own usage", kOwnUsageAge, [this](SharedAnswers::Done done) {
-      meter_.measure([this, done = std::move(done)](const HostLoad& load) {
-        done(usage_json(load, cluster_));
-      });
-    });
-  }
-
-  void all_usage(const Call& call) {
-    answers_.answer(call.exchange, "all usage", kSurveyAge, [this](SharedAnswers::Done done) {
-      survey_usage(cluster_, calls_, std::move(done));
-    });
-  }
-
   void primaries(const Call& call) {
     answers_.answer(call.exchange, "primaries", kSurveyAge, [this](SharedAnswers::Done done) {
       survey_primaries(cluster_, calls_, std::move(done));
@@ -345,7 +329,6 @@ class Dashboard::Server {
   std::string snapshot_ids_;  ///< of the projects' last snapshots when `snapshots_` was refreshed
   KeptList updates_;
   LogRelay logs_;
-  UsageMeter meter_;
 };
 
 Dashboard::Dashboard(Loop& loop, Cluster& cluster, ApiServer& server, const std::string& logins,

@@ -57,12 +57,6 @@ void survey_hosts(const Cluster& cluster, const std::function<bool(const NodeId&
 
 }  // namespace
 
-void survey_usage(const Cluster& cluster, AgentCalls& calls,
-                  std::function<void(std::string)> done) {
-  const auto any = [](const NodeId&) { return true; };
-  survey_hosts(cluster, any, {calls, "/kith/v1/usage", std::move(done)});
-}
-
 void survey_primaries(Cluster& cluster, AgentCalls& calls, std::function<void(std::string)> done) {
   if (cluster.storage() == nullptr) return done("{}");
   const FailoverInput placement = cluster.storage()->placement();

@@ -1,6 +1,6 @@
 #pragma once
 
-// Asks hosts that are alive for figures that are not gossiped, a few at a time. Each function gives
+// Asks hosts that are alive for figures that are not gossiped, a few at a time. It gives
 // a JSON object by node id, with `{"error": TEXT}` for a host that did not answer.
 
 #include <functional>
@@ -9,9 +9,6 @@
 #include "dashboard/agent_calls.h"
 
 namespace kith {
-
-/// GET /kith/v1/usage of every host.
-void survey_usage(const Cluster& cluster, AgentCalls& calls, std::function<void(std::string)> done);
 
 /// GET /kith/v1/projects of every other host with a primary copy, which knows its lag and progress.
 void survey_primaries(Cluster& cluster, AgentCalls& calls, std::function<void(std::string)> done);

@@ -5,4 +5,4 @@ dashboard_assets = custom_target('dashboard_assets', output: 'dashboard_assets.c
   depend_files: 'bundle.py')
 
 dashboard_sources = files('actions.cc', 'agent_calls.cc', 'dashboard.cc', 'log_relay.cc', 'login_api.cc', 'logins.cc', 'page_json.cc',
-  'shared_answers.cc', 'usage_meter.cc', 'host_move.cc', 'host_survey.cc', 'kept_list.cc') + [dashboard_assets]
+  'shared_answers.cc', 'host_move.cc', 'host_survey.cc', 'kept_list.cc') + [dashboard_assets]

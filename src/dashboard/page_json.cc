@@ -239,17 +239,6 @@ std::string survival_json(Cluster& cluster, WallTime now) {
   return dump(out);
 }
 
-std::string usage_json(const HostLoad& load, Cluster& cluster) {
-  Share disk;
-  if (ClusterStorage* storage = cluster.storage())
-    if (const std::vector<DiskUse> disks = storage->disks(); !disks.empty())
-      disk = {disks.front().size_bytes - disks.front().available_bytes, disks.front().size_bytes};
-  const auto share = [](const Share& one) {
-    return one.total == 0 ? Json() : Json{{"used", one.used}, {"total", one.total}};
-  };
-  return dump({{"cpu", share(load.cpu)}, {"memory", share(load.memory)}, {"disk", share(disk)}});
-}
-
 std::string events_json(const Cluster& cluster) {
   return dump(newest_events(cluster.recent_events(), kMaxRecentEvents));
 }

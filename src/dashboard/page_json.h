@@ -4,7 +4,6 @@
 
 #include "api/error.h"
 #include "cluster/cluster.h"
-#include "dashboard/usage_meter.h"
 
 namespace kith {
 
@@ -17,9 +16,6 @@ namespace kith {
 [[nodiscard]] std::string state_json(Cluster& cluster, WallTime now);
 /// By service id, for the services that the loss of some host would harm.
 [[nodiscard]] std::string survival_json(Cluster& cluster, WallTime now);
-/// The answer of GET /kith/v1/usage, which other hosts' versions read too. The disk is Docker's, or
-/// on a witness that of `data_dir`.
-[[nodiscard]] std::string usage_json(const HostLoad& load, Cluster& cluster);
 [[nodiscard]] std::string events_json(const Cluster& cluster);
 /// The service's spec without registry credentials and environment values, and its tasks with those
 /// that have ended.

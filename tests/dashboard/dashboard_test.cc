@@ -332,18 +332,21 @@ TEST_CASE("dashboard: a move's version changes with what it loses, and not with 
 
 TEST_CASE("dashboard: load comes from each host that is up, and an older one is named as such") {
   Site site;
-  HttpServer older(site.loop,
-                   [](const ExchangePtr& one) { one->send_error(404, "page not found"); });
+  HttpServer older(site.loop, [](const ExchangePtr& one) {
+    one->send_json(200, R"({"memory":{"used":1,"total":2}})");
+  });
   site.cluster.doors[site.cluster.node(1).view.id] = [&](ByteStream s) {
     older.serve(std::move(s));
   };
   site.cluster.node(2).view.liveness = Liveness::kDead;
-  const Json usage = Json::parse(site.browse("GET", "/ui/api/usage", site.log_in()).body);
-  CHECK(usage.size() == 2);
-  CHECK(usage.at(site.cluster.self().docker_id()).at("memory").at("used") > 0);
-  CHECK(usage.at(site.cluster.self().docker_id()).at("cpu").at("total") > 0);
-  CHECK(text_of(member(usage.at(site.cluster.node(1).view.id.docker_id()), "error"))
-            .starts_with("upgrade kith"));
+  const Json hosts =
+      Json::parse(site.browse("GET", "/ui/api/stats", site.log_in()).body).at("hosts");
+  REQUIRE(hosts.size() == 3);
+  CHECK(hosts[0].at("memory").at("used") > 0);
+  CHECK(hosts[0].at("cpu").at("total") > 0);
+  CHECK(hosts[1].at("memory").at("total") == 2);
+  CHECK(text_at(hosts[1], "error").starts_with("upgrade kith"));
+  CHECK(hosts[2].at("error") == "it is down");
 }
 
 TEST_CASE("dashboard: the client is below 200 KB compressed, and may load only from its agent") {

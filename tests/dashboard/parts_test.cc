@@ -1,7 +1,6 @@
 #include <doctest/doctest.h>
 
 #include "dashboard/logins.h"
-#include "dashboard/usage_meter.h"
 
 namespace kith::test {
 namespace {
@@ -51,18 +50,6 @@ TEST_CASE("logins: expired ones make room, valid ones do not") {
   CHECK(Logins(logins.encode()).list(at(0s).wall).size() == Logins::kMaxLogins);
   CHECK(log_in("more", at(59min)).error().code == ErrorCode::kTooLarge);
   CHECK(log_in("more", at(60min)));
-}
-
-TEST_CASE("usage: waiting for the disk is idle, and reclaimable cache is free") {
-  const Share cpu = parse_cpu_ticks("cpu  10 1 5 100 20 2 3 4 7 0\ncpu0 1 1 1 1 1 1 1 1\n");
-  CHECK(cpu.used == 25);
-  CHECK(cpu.total == 145);
-  CHECK(parse_cpu_ticks("cpu 1 2").total == 0);
-  const Share memory =
-      parse_memory("MemTotal:  8388608 kB\nMemFree: 1 kB\nMemAvailable: 1048576 kB");
-  CHECK(memory.used == uint64_t{7} << 30);
-  CHECK(memory.total == uint64_t{8} << 30);
-  CHECK(parse_memory("").total == 0);
 }
 
 }  // namespace

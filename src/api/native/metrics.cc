@@ -43,9 +43,11 @@ class Writer {
   void value(const std::string& name, const std::string& labels, uint64_t value) {
     out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " + std::to_string(value) + "\n";
   }
+  void fraction(const std::string& name, const std::string& labels, double value) {
+    out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " + std::to_string(value) + "\n";
+  }
   void seconds(const std::string& name, const std::string& labels, Duration time) {
-    out_ += name + (labels.empty() ? "" : "{" + labels + "}") + " " +
-            std::to_string(std::chrono::duration<double>(time).count()) + "\n";
+    fraction(name, labels, std::chrono::duration<double>(time).count());
   }
   void one(const std::string& name, const char* type, const std::string& help, uint64_t number) {
     head(name, type, help);
@@ -190,6 +192,38 @@ void write_disks(std::span<const DiskUse> disks, Writer& out) {
   each("kith_disk_available_bytes", "Free space on that file system.", &DiskUse::available_bytes);
 }
 
+/// What is not known has no sample.
+void write_stats(const std::vector<HostStats>& stats, Writer& out) {
+  const auto each_service = [&](const std::string& name, const char* help, auto figure) {
+    out.head(name, "gauge", help);
+    for (const HostStats& host : stats)
+      for (const auto& [service, used] : host.usage.services)
+        if (const auto& value = used.*figure; value)
+          out.fraction(name,
+                       label("project", service.first) + "," + label("service", service.second) +
+                           "," + label("node", host.name),
+                       static_cast<double>(*value));
+  };
+  each_service("kith_service_cpu_cores",
+               "Processor cores that a service's containers use on a host.", &Consumption::cores);
+  each_service("kith_service_memory_bytes", "Their memory, without inactive cache.",
+               &Consumption::memory_bytes);
+  const std::string cpu = "kith_node_cpu_free_cores";
+  out.head(cpu, "gauge", "Processor cores of a host that are idle.");
+  for (const HostStats& host : stats)
+    if (const Share& ticks = host.usage.cpu; ticks.total != 0 && host.nano_cpus != 0)
+      out.fraction(cpu, label("node", host.name),
+                   static_cast<double>(host.nano_cpus) / 1e9 *
+                       static_cast<double>(ticks.total - ticks.used) /
+                       static_cast<double>(ticks.total));
+  const std::string memory = "kith_node_memory_free_bytes";
+  out.head(memory, "gauge",
+           "Memory of a host that is free, or is cache that the kernel can reclaim.");
+  for (const HostStats& host : stats)
+    if (const Share& bytes = host.usage.memory; bytes.total != 0)
+      out.value(memory, label("node", host.name), bytes.total - bytes.used);
+}
+
 void write_unattended(const Unattended& state, Writer& out) {
   const auto seconds = [](WallTime at) { return static_cast<uint64_t>(at.ms / 1000); };
   out.one("kith_alert_receivers", "gauge", "Receivers of alerts, without heartbeats.",
@@ -236,7 +270,7 @@ void write_counters(const StatusReport& status, Writer& out) {
 
 std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* storage,
                          const Forecasts& forecasts, const Unattended& unattended, WallTime now,
-                         const ProjectStates& projects) {
+                         const ProjectStates& projects, const std::vector<HostStats>& stats) {
   const StatusReport status = cluster.status();
   const std::vector<NodeEntry> nodes = cluster.nodes();
   const std::vector<ServiceEntry> services = cluster.services();
@@ -286,6 +320,7 @@ std::string metrics_text(const ClusterReader& cluster, const ClusterStorage* sto
               one.survival == Survival::kYes || one.survival == Survival::kDegraded ? 1 : 0);
   write_projects(projects, out);
   write_nodes(nodes, out);
+  write_stats(stats, out);
   write_unattended(unattended, out);
   if (storage != nullptr) write_disks(storage->disks(), out);
   out.head("kith_time_seconds", "gauge", "This host's clock, in seconds since 1970.");

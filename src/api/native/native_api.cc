@@ -35,6 +35,7 @@ namespace {
 constexpr std::string_view kPrefix = "/kith/v1/";
 constexpr size_t kMaxChecked = 16 << 20;  // a stack, with templates of secrets and configs
 /// A forecast places everything once per host, and anybody may ask for one.
+constexpr Duration kStatsAge = std::chrono::seconds(5);
 constexpr Duration kForecastAge = std::chrono::seconds(5);
 
 std::vector<ServiceHealth> health_in(const ClusterView& view) {
@@ -120,6 +121,7 @@ NativeApi::NativeApi(Loop& loop, Cluster& cluster)
       snapshots_(loop, cluster, images_, std::bind_front(&NativeApi::forward, this)),
       restores_(loop, cluster),
       points_(loop, cluster),
+      usage_(loop, cluster),
       peers_(loop, {}) {}
 
 bool NativeApi::owns(std::string_view path) {
@@ -207,6 +209,13 @@ void NativeApi::incidents(const Call& call) {
 }
 
 void NativeApi::metrics(const Call& call) {
+  if (read_now().mono >= stats_until_)
+    return usage_.survey(UsageApi::kLongestSpan, [this, exchange = call.exchange,
+                                                  access = call.access](const ClusterStats& stats) {
+      stats_ = stats;
+      stats_until_ = read_now().mono + kStatsAge;
+      handle(exchange, access);
+    });
   if (read_now().mono >= forecasts_until_) {
     refresh_evidence(
         cluster_, [] {}, kEvidenceLasts);  // for the next scrape
@@ -218,7 +227,7 @@ void NativeApi::metrics(const Call& call) {
   const WallTime now = read_now().wall;
   call.exchange->send(200, {{"Content-Type", "text/plain; version=0.0.4; charset=utf-8"}},
                       metrics_text(call.view, cluster_.storage(), forecasts_,
-                                   unattended_state(cluster_, now), now, project_states_));
+                                   unattended_state(cluster_, now), now, project_states_, stats_));
 }
 
 void NativeApi::monitor(const Call& call) {

@@ -21,6 +21,7 @@
 #include "api/snapshots/snapshots_api.h"
 #include "api/storage/copies_api.h"
 #include "api/storage/storage_api.h"
+#include "api/usage/usage_api.h"
 #include "cluster/cluster.h"
 #include "failover/forecast.h"
 #include "io/http_proxy.h"
@@ -81,6 +82,8 @@ class NativeApi {
   /// Served even without `api.listen`, so it answers with one word and no name.
   void monitor(const Call& call);
 
+  void usage(const Call& call) { usage_.usage(call.exchange); }
+  void stats(const Call& call) { usage_.stats(call.exchange); }
   void health(const Call& call);
   void faults(const Call& call);
   void unattended(const Call& call);
@@ -189,9 +192,12 @@ class NativeApi {
   SnapshotsApi snapshots_;
   RestoreApi restores_;
   PointsApi points_;
+  UsageApi usage_;
   HttpProxy peers_;                                         ///< to other nodes only
   Forecasts forecasts_;                                     ///< for the metrics
   std::map<std::string, std::string_view> project_states_;  ///< likewise
+  ClusterStats stats_;                                      ///< likewise
+  Instant stats_until_ = Instant::min();
   Instant forecasts_until_ = Instant::min();
   std::string_view verdict_;  ///< for monitors
   Instant verdict_until_ = Instant::min();

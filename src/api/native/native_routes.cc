@@ -56,6 +56,8 @@ std::span<const NativeApi::Row> NativeApi::table() {
       {{"POST", "/kith/v1/removed-nodes/{id}/ban", kAdmin}, &NativeApi::admit},
       {{"POST", "/kith/v1/invitations", kAdmin}, &NativeApi::admit},
       {{"GET", "/kith/v1/health", kAdmin}, &NativeApi::health},
+      {{"GET", "/kith/v1/usage", kAdmin}, &NativeApi::usage},
+      {{"GET", "/kith/v1/stats", kAdmin}, &NativeApi::stats},
       {{"GET", "/kith/v1/faults", kAdmin}, &NativeApi::faults},
       {{"GET", "/kith/v1/unattended", kAdmin}, &NativeApi::unattended},
       {{"GET", "/kith/v1/nodes/{id}/host", kAdmin}, &NativeApi::host},

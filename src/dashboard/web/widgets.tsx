@@ -188,7 +188,7 @@ function Meter({ name, share, bytes }: { name: string; share?: Share | null; byt
 }
 
 export function Meters({ usage, bytes }: { usage?: HostUsage; bytes?: boolean }) {
-  if (usage?.error) return <p class="muted">No figures: {usage.error}</p>;
+  if (usage?.error && !usage.memory) return <p class="muted">No figures: {usage.error}</p>;
   return (
     <div class="meters">
       <Meter name="CPU" share={usage?.cpu} />

@@ -3,8 +3,9 @@ import { fresh, usePoll } from "../poll";
 import { hostLink, projectLink, serviceLink } from "../route";
 import { fateStatus, hostStatus, isGone, memberStatus, taskStatus } from "../status";
 import { count, listed, taskName } from "../text";
-import type { Fate, Host, ProtectedHost, State, Task, Usage } from "../types";
+import type { Fate, Host, ProtectedHost, State, Stats, Task } from "../types";
 import { Badge, Card, Empty, Facts, Icon, Meters, Note, Progress, Sentence, useFirst } from "../widgets";
+import { Consumers } from "./consumers";
 
 const USAGE_EVERY_MS = 3000;
 const WORST_FIRST: Fate["kind"][] = ["waits", "moves_without_data", "unknown", "moves", "ends"];
@@ -52,7 +53,7 @@ function Chips({ tasks, host, state, guarded }: Props & { tasks: Task[]; host: H
 }
 
 export function Hosts({ state, guarded }: Props) {
-  const usage = fresh(usePoll<Usage>("usage", USAGE_EVERY_MS));
+  const stats = fresh(usePoll<Stats>("stats", USAGE_EVERY_MS));
   const tasks = new Map(state.hosts.map((host) => [host.id, [] as Task[]]));
   for (const task of state.tasks) tasks.get(task.host)?.push(task);
   return (
@@ -68,7 +69,7 @@ export function Hosts({ state, guarded }: Props) {
             aside={<Badge status={hostStatus(host)} />}
           >
             <div class="body">
-              {!isGone(host) && <Meters usage={usage?.[host.id]} bytes />}
+              {!isGone(host) && <Meters usage={stats?.hosts.find((one) => one.id === host.id)} bytes />}
               <Chips state={state} guarded={guarded} host={host} tasks={tasks.get(host.id) ?? []} />
               {host.path && (
                 <p class="muted">
@@ -83,6 +84,7 @@ export function Hosts({ state, guarded }: Props) {
           </Card>
         ))}
       </div>
+      {stats && <Consumers stats={stats} />}
     </>
   );
 }
@@ -153,7 +155,7 @@ function WhatIf({ host, state, guarded }: Props & { host: Host }) {
 }
 
 export function HostPage({ state, host, guarded }: Props & { host: Host }) {
-  const usage = fresh(usePoll<Usage>("usage", USAGE_EVERY_MS));
+  const stats = fresh(usePoll<Stats>("stats", USAGE_EVERY_MS));
   return (
     <>
       <div class="title">
@@ -183,7 +185,7 @@ export function HostPage({ state, host, guarded }: Props & { host: Host }) {
           <WhatIf host={host} state={state} guarded={guarded} />
           <Card title="Load and tasks">
             <div class="body">
-              <Meters usage={usage?.[host.id]} bytes />
+              <Meters usage={stats?.hosts.find((one) => one.id === host.id)} bytes />
               <Chips
                 state={state}
                 guarded={guarded}
@@ -194,6 +196,7 @@ export function HostPage({ state, host, guarded }: Props & { host: Host }) {
           </Card>
         </div>
       )}
+      {stats && !isGone(host) && <Consumers stats={stats} host={host.id} />}
     </>
   );
 }

@@ -11,7 +11,7 @@ import {
   worstFirst,
 } from "../status";
 import { count, listed, sentence, shortName, withoutDigest } from "../text";
-import type { Host, Project, ProtectedHost, Risk, Risks, Service, State, Usage, Writer } from "../types";
+import type { Host, Project, ProtectedHost, Risk, Risks, Service, State, Stats, Writer } from "../types";
 import { tallies, UNKNOWN, verdict } from "../verdict";
 import { Badge, Card, contains, Empty, EventList, Icon, Meters, Note, Rollout, Search, Sentence } from "../widgets";
 import { Causes } from "./causes";
@@ -184,7 +184,7 @@ function Stacks({ state, guarded = [], projects, hosted, risks, forecast }: Know
 }
 
 function HostSummary({ hosts }: { hosts: Host[] }) {
-  const usage = fresh(usePoll<Usage>("usage", 5000));
+  const stats = fresh(usePoll<Stats>("stats", 5000));
   const well = (host: Host) => Number(["good", "idle"].includes(hostStatus(host).tone));
   const shown = [...hosts].sort((a, b) => well(a) - well(b)).slice(0, 6);
   return (
@@ -194,7 +194,7 @@ function HostSummary({ hosts }: { hosts: Host[] }) {
           <li key={host.id} class="host-summary">
             <a href={hostLink(host.id)}>{host.name}</a>
             <Badge status={hostStatus(host)} />
-            {!isGone(host) && <Meters usage={usage?.[host.id]} />}
+            {!isGone(host) && <Meters usage={stats?.hosts.find((one) => one.id === host.id)} />}
           </li>
         ))}
       </ul>
