@@ -519,9 +519,16 @@ class CommandLine {
             "--auto-sync", [&flags] { flags.sync = "auto"; },
             "The default: they wait, but not for a distant standby or an SD card")
         ->excludes("--sync");
+    protect
+        ->add_option("--copies", flags.copies, "How many hosts have the data: 2 (the default) or 3")
+        ->check(CLI::Validator(
+            [](const std::string& count) {
+              return count == "2" || count == "3" ? "" : "'" + count + "' is neither 2 nor 3";
+            },
+            ""));
     protect->add_flag("--off", flags.off, "End the protection")
         ->excludes("--address", "--exclude", "--include", "--failover", "--all", "--in-place",
-                   "--sync", "--auto-sync");
+                   "--sync", "--auto-sync", "--copies");
     protect->add_flag("--dry-run", o.stack.dry_run, "Only show the plan");
     protect->add_flag("-y,--yes", flags.yes, "Do not ask");
     protect->add_flag("--force", o.stack.force, "Replace newer or other project files with these");

@@ -26,6 +26,7 @@ struct ProtectChoice {
   std::optional<bool> stay = {};
   std::string return_after = {};
   std::string sync = {};  ///< `true`, `false` or `auto`
+  uint32_t copies = 0;
 };
 
 /// Of `kith deploy`, `kith diff` and `kith protect`.

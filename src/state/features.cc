@@ -68,6 +68,12 @@ bool setting_chooses_sync(const Value& config) {
   return protection_in(labels).value_or(Protection{}).sync != Protection{}.sync;
 }
 
+bool setting_has_three_copies(const Value& config) {
+  std::map<std::string, std::string> labels;
+  config["labels"].read(labels);
+  return protection_in(labels).value_or(Protection{}).copies != Protection{}.copies;
+}
+
 // Every supported release has these. They are still announced, because 0.6.0 refuses a peer that
 // lacks one in use.
 const Features& common_features() {
@@ -100,6 +106,9 @@ constexpr std::array kFeatures = {
             [](const Value& doc) { return doc["spec"]["Labels"][kSwarmIdLabel].present(); }},
     Feature{kSyncFeature, "service/", service_chooses_sync},
     Feature{kSyncFeature, "config/", setting_chooses_sync},
+    Feature{"protect-copies", "config/", setting_has_three_copies},
+    Feature{kSecondRepositoryFeature, "secret/kith-snapshots-second-",
+            [](const Value&) { return true; }},
     Feature{"updates", "action/operation/",
             [](const Value& doc) { return doc["update"].present(); }},
     Feature{kWitnessFeature, kWitnessPrefix, [](const Value&) { return true; }},

@@ -13,6 +13,8 @@
 
 namespace kith {
 
+constexpr const char* kSecondRepositoryFeature = "second-repository";
+
 /// Names of behaviour that an agent without it would get wrong.
 using Features = std::vector<std::string>;
 constexpr size_t kMaxFeatures = 256;

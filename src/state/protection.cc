@@ -121,7 +121,8 @@ void add_coverage(Coverage coverage, const Protection& protection, bool witnesse
     coverage.wants_witness = automatic && !witnessed;
     coverage.standby = protection.standby;
     set(kPolicyLabel, !automatic ? protection.failover : witnessed ? "majority" : "manual");
-    if (const std::string copies(kCopiesLabel); own(copies) != "3") set(copies, "2");
+    if (const std::string copies(kCopiesLabel); own(copies) != "3")
+      set(copies, std::to_string(protection.copies));
     if (own("io.kith.volume-interval").empty()) set("io.kith.volume-interval", protection.interval);
     // A bad value stays, and is refused.
     const auto sync =
@@ -145,6 +146,7 @@ std::string to_json(const Protection& protection) {
               {"files", protection.files},         {"off", protection.off},
               {"home", protection.home},           {"services", protection.services}};
   if (protection.sync != Protection{}.sync) out["sync"] = protection.sync;
+  if (protection.copies != Protection{}.copies) out["copies"] = protection.copies;
   return dump_sorted(out);
 }
 
@@ -165,6 +167,7 @@ Result<Protection> protection_from_json(std::string_view json) {
   top["home"].read(out.home);
   read_texts(top["services"], out.services);
   top["sync"].read(out.sync);
+  top["copies"].read_number(out.copies, 2, 3);
   if (fault.any()) return fail(ErrorCode::kInvalid, "a project's setting: " + fault.message);
   if (!sync_choice_from(out.sync))
     return fail(ErrorCode::kInvalid,

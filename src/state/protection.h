@@ -36,6 +36,7 @@ struct Protection {
   std::string home = {};                   ///< the name of the host where its owner expects it
   std::vector<std::string> services = {};  ///< of its last deployment, without jobs
   std::string sync = "auto";               ///< or `true` or `false`, as in kSyncLabel
+  uint32_t copies = 2;                     ///< or 3, as in kCopiesLabel
   bool operator==(const Protection&) const = default;
 };
 [[nodiscard]] std::string protection_config_name(std::string_view stack);

@@ -12,6 +12,7 @@
 #include "base/size_text.h"
 #include "cli/host_view.h"
 #include "cli/projects/move_stack.h"
+#include "cli/projects/operations.h"
 #include "cli/projects/project.h"
 #include "cli/report.h"
 #include "cli/table.h"
@@ -136,9 +137,11 @@ void print_host_plan(const Json& plan) {
         "These projects have no standby until a second host with Docker joins. Run `kith invite` "
         "for that. Nothing restarts.\n";
   } else if (field(plan, {"refusals"}).empty()) {
+    const bool three = count_at(plan, "copies") == 3;
     text += "Docker keeps running these containers on " + primary + ", and " + standby +
-            " is their standby. Nothing restarts.\n" + unmounted_line(plan) +
-            "Both hosts get the script " + protected_host::kGatePath +
+            (three ? " and one more host are their standbys" : " is their standby") +
+            ". Nothing restarts.\n" + unmounted_line(plan) + (three ? "All three" : "Both") +
+            " hosts get the script " + protected_host::kGatePath +
             ", which lets these containers start on only one of them.\n";
     if (text_at(plan, "failover") == "manual") text += "A failover takes one command.\n";
   }
@@ -155,13 +158,15 @@ int refuse_protection(const Json& plan) {
 void print_protected(const Json& host, const Json& plan, size_t stranded) {
   const size_t count = field(host, {"projects"}).size() - stranded;
   const std::string address = text_at(host, "address");
-  const std::string standby = listed(strings_in(field(host, {"standbys"})));
+  const std::vector<std::string> standbys = strings_in(field(host, {"standbys"}));
+  const std::string standby = standbys.empty() ? "" : standbys.front();
   const bool manual =
       text_at(host, "protection") == "manual" ||
       (!field(host, {"objections"}).empty() && text_at(host, "failover") == "manual");
   print(text_at(host, "primary") + ": " + counted(count, "project") +
         (count == 1 ? " is " : " are ") + (manual ? "copied" : "protected") +
-        (address.empty() ? "" : " at " + address) + ". Standby " + standby + ".\n" +
+        (address.empty() ? "" : " at " + address) +
+        (standbys.size() > 1 ? ". Standbys " : ". Standby ") + listed(standbys) + ".\n" +
         behind_lines(plan));
   if (manual)
     print("If this host fails, run `kith move --all " + standby + "` on " + standby +
@@ -352,11 +357,13 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
                       flags.stay,
                       true,
                       flags.return_after,
-                      flags.sync};
+                      flags.sync,
+                      flags.copies};
   auto plan = ask_protection(agent, request);
   if (!plan) return fail_with(plan.error());
   if ((!flags.return_after.empty() && !plan->contains("return_after_ms")) ||
-      (!flags.sync.empty() && !plan->contains("sync")))
+      (!flags.sync.empty() && !plan->contains("sync")) ||
+      (flags.copies != 0 && !plan->contains("copies")))
     return fail_with(
         version_mismatch(text_at(ask_json(agent, "/kith/v1/status").value_or(Json()), "version")));
   print_host_plan(*plan);
@@ -375,6 +382,11 @@ int protect_in_place(const AgentClient& agent, const StackChoice& choice) {
     if (up) print("The settings are changed.\n");
     return up ? 0 : fail_with(up.error());
   }
+  // The second standby is chosen a moment after the first.
+  await_late_news([&] {
+    const Json state = project_state(agent, text_at(*plan, "name")).value_or(Json());
+    return flags.copies == 0 || list_at(state, "standbys").size() + 1 == flags.copies;
+  });
   const auto host = await_protected(agent, text_at(*plan, "name"),
                                     std::chrono::seconds(choice.timeout_s), stranded_codes());
   const auto members = host ? unit_members(agent, text_at(*plan, "name")) : fail(host.error());

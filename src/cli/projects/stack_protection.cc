@@ -90,14 +90,15 @@ Result<std::optional<StackProtection>> StackProtection::choose(const AgentClient
   setting.failover =
       flags.failover.empty() ? file.failover.value_or(setting.failover) : flags.failover;
   setting.address = flags.address.empty() ? file.address.value_or(setting.address) : flags.address;
-  if (!flags.sync.empty()) {
+  if (!flags.sync.empty() || flags.copies != 0) {
     // An earlier agent would store the choice and ignore it.
     const auto status = ask_json(agent, "/kith/v1/status");
     if (!status) return fail(status.error());
     if (!status->contains("project_sync"))
       return fail(version_mismatch(text_at(*status, "version")));
-    setting.sync = flags.sync;
   }
+  if (!flags.sync.empty()) setting.sync = flags.sync;
+  if (flags.copies != 0) setting.copies = flags.copies;
   if (setting.address == "none") setting.address.clear();
   if (!setting.address.empty() && !Ipv4::parse(setting.address))
     return fail("'" + setting.address +
@@ -203,7 +204,9 @@ void StackProtection::print_plan(const std::string& runner) const {
                                                     : " runs on " + primary + " under " + runner);
   if (!standby.empty())
     text += (stored_ ? ". Its standby is " : ". Its standby will be ") + standby;
-  if (!standby.empty() && witnesses.size() == 1 && text_at(plan_, "failover") == "majority")
+  if (!standby.empty() && setting_.copies == 3)
+    text += ", and one more host keeps a third copy";
+  else if (!standby.empty() && witnesses.size() == 1 && text_at(plan_, "failover") == "majority")
     text += ", and " + witnesses.front() + " is the witness";
   Table table({""});
   const auto add_rows = [&](const char* role, const std::string& fate, bool sized) {

@@ -234,7 +234,8 @@ class HostDescription {
     return (out_.failover == "manual"
                 ? "manual. If " + out_.runs_on + " fails, run " +
                       move_command(out_.standbys.front())
-                : "automatic, from " + out_.runs_on + " to " + out_.standbys.front()) +
+                : "automatic, from " + out_.runs_on + " to " + out_.standbys.front() +
+                      (out_.standbys.size() > 1 ? " or " + out_.standbys[1] : "")) +
            (staying.empty() ? "" : ". It would leave " + listed(staying) + " on " + out_.runs_on);
   }
 

@@ -1,6 +1,7 @@
 #include "projects/hosts/unit_request.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/defects.h"
 #include "base/json.h"
@@ -209,6 +210,7 @@ std::string to_json(const UnitRequest& request) {
                {"stay", request.stay ? Json(*request.stay) : Json()},
                {"return_after", request.return_after},
                {"sync", request.sync},
+               {"copies", request.copies},
                {"dry_run", request.dry_run}});
 }
 
@@ -244,6 +246,10 @@ Result<UnitRequest> unit_request_from(const std::string& json) {
   if (sync.is_boolean()) out.sync = dump(sync);
   if (!sync.is_null() && sync != "" && !sync_choice_from(out.sync))
     return fail(ErrorCode::kInvalid, "sync " + dump(sync) + " must be true, false or auto");
+  if (const Json& copies = field(*posted, {"copies"}); copies == 2 || copies == 3)
+    out.copies = copies.get<uint32_t>();
+  else if (!copies.is_null() && copies != 0)
+    return fail(ErrorCode::kInvalid, "copies " + dump(copies) + " must be 2 or 3");
   if (!out.all && out.project.empty())
     return fail(ErrorCode::kInvalid, "name a project, or ask for all");
   if (!out.address.empty() && out.address != "none" && !Ipv4::parse(out.address))
@@ -365,6 +371,15 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
   if (out.plan.sd_card) out.setting.interval = "10s";
   if (!request_.failover.empty()) out.setting.failover = request_.failover;
   if (request_.all && !request_.sync.empty()) out.setting.sync = request_.sync;
+  if (request_.copies != 0) out.setting.copies = request_.copies;
+  const auto has_docker = [](const NodeEntry& node) {
+    return node.view.engine.present && node.view.liveness != Liveness::kLeft;
+  };
+  if (std::cmp_less(std::ranges::count_if(view.nodes, has_docker), request_.copies) &&
+      request_.copies == 3)
+    out.refusals.emplace_back(
+        "--copies 3 needs three hosts with Docker. A witness keeps no copy. Add one with `kith "
+        "invite`");
   if (!request_.address.empty())
     out.setting.address = request_.address == "none" ? "" : request_.address;
   unit.accepted.clear();
@@ -474,6 +489,7 @@ std::string UnitProposal::json_of(const UnitDecision& decision, const ClusterVie
                {"address", decision.setting.address},
                {"stay", unit.stay},
                {"sync", decision.setting.sync},
+               {"copies", decision.setting.copies},
                {"project_sync", unit.sync},
                {"return_after_ms",
                 (unit.return_after == Duration{} ? Homecoming::kFirstWait : unit.return_after) /

@@ -23,6 +23,7 @@ struct UnitRequest {
   bool dry_run = false;
   std::string return_after = {};  ///< a duration, such as `90s`
   std::string sync = {};          ///< `true`, `false` or `auto`; without `all`, only for `project`
+  uint32_t copies = 0;            ///< 2 or 3, for the whole host
 };
 [[nodiscard]] std::string to_json(const UnitRequest& request);
 [[nodiscard]] Result<UnitRequest> unit_request_from(const std::string& json);
