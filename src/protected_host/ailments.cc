@@ -80,7 +80,9 @@ std::string Ailments::last_failure(const Inspected& container, const UnitProject
   const bool stayed_down =
       had_failed && ailment != before.not_up.end() && ailment->second == Ailment::kStopped;
   // It has failed on another host, and a takeover does not start it.
-  if (container.state == Inspected::State::kCreated)
+  // This host's container may be from an earlier stay, at whose end it was stopped.
+  if (container.state == Inspected::State::kCreated ||
+      (stayed_down && container.was_stopped == true))
     return had_failed ? before.failures.at(container.name) : "";
   if (container.was_stopped != false || container.exit_code == 0) return {};
   if (container.out_of_memory) return kOutOfMemory;
@@ -110,7 +112,7 @@ std::map<std::string, std::string> Ailments::failures(std::span<const Container>
     std::string failure;
     if (seen->active() && courses_.contains(one.id))
       failure = courses_.at(one.id).failure;
-    else if (!seen->active() && !one.wanted && given_up <= seen->finished)
+    else if (!seen->active() && !one.wanted && given_up <= std::max(seen->finished, WallTime{}))
       failure = last_failure(*seen, before);
     if (!failure.empty()) out[one.name] = std::move(failure);
   }

@@ -693,6 +693,10 @@ def failures_end_with_a_repair(home, browser):
         home.file(home.primary, f"{name}/data/broken").unlink()
     home.run(home.primary, "docker restart shop-app-1 notes-app-1 zabbix-app-1")
     wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
+    for host in (home.standby, home.primary, home.standby, home.primary):  # the second time, each has old containers
+        home.run(home.primary, f"kith move --all --yes {host.name}")
+        home.wait_protected(host)
+        wait_states(home, browser, blog="up", mail="down", notes="up", shop="up", wiki="degraded", zabbix="up")
     home.compose("wiki", "stop")
     home.run(home.primary, "rm mail/data/broken; docker start mail-app-1")
     wait_states(home, browser, blog="up", mail="up", notes="up", shop="up", wiki="stopped", zabbix="up")
@@ -755,7 +759,7 @@ def drain_the_primary(home, browser):
 
     def has_moved():
         seen.update(browser.texts("h1"), browser.texts(".verdict.bad, .note.bad"))
-        return "Both projects are up on nuc, away from nas" in seen
+        return "Both projects are up on nuc, but 2 projects are at risk" in seen  # their standby is drained
 
     wait_for(has_moved, 120, "the projects run on nuc", every=0.2)
     assert "2 of 2 projects are moving" in seen and not any("down" in text or "not run" in text for text in seen), seen
