@@ -844,6 +844,7 @@ class CommandLine {
     restore->add_option("--image", choice.setup.image, "As for setup")->needs(env);
     restore->add_option("--ssh-key", choice.setup.ssh_key, "As for setup")->needs(env);
     restore->add_option("--known-hosts", choice.setup.known_hosts, "As for setup")->needs(env);
+    restore->add_flag("--second", choice.second, "From the second repository")->excludes(env);
     restore->add_flag("--for-update", choice.for_update)->group("");
     CLI::Option* keep =
         restore->add_option("--keep", choice.keep, "Leave this volume or absolute path as it is")
@@ -872,18 +873,21 @@ class CommandLine {
     Options& o = options_;
     SnapshotRestoreChoice& choice = o.snapshot_restore;
     CLI::App* files = add_table(snapshot, "files", "List the files in a snapshot", [&o, &choice] {
-      return list_snapshot_files(o.agent(), o.stack.name, choice.snapshot, choice.path, o.shape());
+      return list_snapshot_files(o.agent(), o.stack.name, choice.snapshot, choice.path,
+                                 choice.second, o.shape());
     });
     project_option(files, "PROJECT,");
     files->add_option("--path", choice.path, "Only this file or folder");
     CLI::App* verify = add(
         snapshot, "verify", "Restore snapshots into scratch space, and check them", [&o, &choice] {
-          return verify_snapshots(o.agent(), o.stack.name, choice.snapshot, o.slot);
+          return verify_snapshots(o.agent(), o.stack.name, choice.snapshot, o.slot, choice.second);
         });
     project_option(verify, "PROJECT,", "all");
     verify->add_option("--budget", o.slot, "The most to download of each, or all (default: 1G)");
-    for (CLI::App* command : {files, verify})
+    for (CLI::App* command : {files, verify}) {
       command->add_option("SNAPSHOT", choice.snapshot, "Its ID; by default the latest good one");
+      command->add_flag("--second", choice.second, "In the second repository");
+    }
   }
 
   void snapshot_commands() {
@@ -911,24 +915,32 @@ class CommandLine {
     setup->add_option("--recovery-file", o.snapshots.recovery_file,
                       "Write all that a restore needs to this private file");
     setup->add_option("--image", o.snapshots.image, "Another image than restic/restic");
+    setup->add_flag("--second", o.snapshots.second, "A second repository, such as one off site")
+        ->excludes("--image");
     setup->add_flag("-f,--force", o.snapshots.force,
                     "Even if other hosts cannot reach it, or to create a lost repository again");
-    add(snapshot, "create", "Take snapshots now", [&o] {
-      return create_snapshots(o.agent(), o.names);
-    })->add_option("PROJECT,-p,--project-name", o.names, "The projects (default: all)");
-    CLI::App* ls = add_table(snapshot, "ls", "List restore points and good snapshots", [&o] {
-      return show_snapshots(o.agent(), o.stack.name, o.all, o.shape());
+    CLI::App* create = add(snapshot, "create", "Take snapshots now", [&o] {
+      return create_snapshots(o.agent(), o.names, o.snapshots.second);
     });
+    create->add_option("PROJECT,-p,--project-name", o.names, "The projects (default: all)");
+    CLI::App* ls = add_table(snapshot, "ls", "List restore points and good snapshots", [&o] {
+      return show_snapshots(o.agent(), o.stack.name, o.all, o.snapshots.second, o.shape());
+    });
+    ls->add_flag("--second", o.snapshots.second, "Those of the second repository");
     project_option(ls, "PROJECT,", "all");
     ls->add_flag("-a,--all", o.all, "Also incomplete ones, which cannot be restored");
     snapshot_restore_command(snapshot);
     snapshot_reading_commands(snapshot);
-    add(snapshot, "pause", "Stop scheduled snapshots and retention",
-        [&o] { return switch_snapshots(o.agent(), "pause"); });
-    add(snapshot, "resume", "Start them again, or confirm them in a restored cluster",
-        [&o] { return switch_snapshots(o.agent(), "resume"); });
-    add(snapshot, "off", "Remove the setting and the checkpoints, and keep the repository",
-        [&o] { return switch_snapshots(o.agent(), "off"); });
+    const auto switches = [&](const char* word, const char* description) {
+      return add(snapshot, word, description,
+                 [&o, word] { return switch_snapshots(o.agent(), word, o.snapshots.second); });
+    };
+    for (CLI::App* command :
+         {create, switches("pause", "Stop scheduled snapshots and retention"),
+          switches("resume", "Start them again, or confirm them in a restored cluster"),
+          switches("off", "Remove the setting and the checkpoints, and keep the repository")})
+      command->add_flag("--second", o.snapshots.second,
+                        "Only the second repository, instead of both");
   }
 
   void help_commands() {

@@ -197,14 +197,16 @@ void print_lost_writes(const AgentClient& agent, const Json& services, Format fo
       print_field("Incident", one_line(text_at(incident, "summary"), kWarningWidth, format));
 }
 
-void print_snapshots(const Json& unattended, std::span<const ProtectedHost> hosts, bool verbose,
-                     Format format) {
-  const std::string state = text_at(unattended, "snapshot_state");
+void print_snapshots(const Json& unattended, bool second, std::span<const ProtectedHost> hosts,
+                     bool verbose, Format format) {
+  std::string state = text_at(unattended, second ? "second_snapshot_state" : "snapshot_state");
+  if (second && (state.empty() || state == "off")) return;
+  if (second) state += " in the second repository";
   if (state == "off")
     return print_field("Snapshots",
                        "not set up. Run `kith snapshot setup` to back up your projects");
-  const Json& all = field(unattended, {"snapshots"});
-  const bool brief = !verbose && all.size() > kMaxRoutineRows;
+  const Json& all = field(unattended, {second ? "second_snapshots" : "snapshots"});
+  const bool brief = !verbose && (second || all.size() > kMaxRoutineRows);
   const auto taken = [](const Json& one) { return field(one, {"last_success"}); };
   const auto subject = [&](const Json& one) {
     return project_subject(hosts, text_at(one, "project"));
@@ -233,7 +235,7 @@ void print_snapshots(const Json& unattended, std::span<const ProtectedHost> host
   bool rows = false;
   Table table({"PROJECT", "LAST GOOD", "ID", "NEXT", "VERIFIED", "NOTE"});
   for (const Json& one : all) {
-    if (brief && field(one, {"left_out"}).empty()) continue;
+    if (brief && (second || field(one, {"left_out"}).empty())) continue;
     rows = true;
     std::string note = note_on(one);
     if (note.empty() && text_at(one, "project") == kClusterProject)
@@ -263,7 +265,8 @@ void print_unattended(const Json& unattended, std::span<const ProtectedHost> hos
                       Format format) {
   if (!unattended.is_object()) return;
   print_schedule_rows(field(unattended, {"schedules"}), verbose);
-  print_snapshots(unattended, hosts, verbose, format);
+  for (const bool second : {false, true})
+    print_snapshots(unattended, second, hosts, verbose, format);
   const size_t receivers = unattended.value("alert_receivers", size_t{0});
   print_field("Alerts", receivers == 0 ? "not set up. Run `kith alerts add --help` to see how"
                                        : counted(receivers, "receiver"));

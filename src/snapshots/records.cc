@@ -4,6 +4,7 @@
 #include "base/size_text.h"
 #include "snapshots/json.h"
 #include "snapshots/restore_paths.h"
+#include "snapshots/setting.h"
 
 namespace kith {
 namespace {
@@ -61,11 +62,12 @@ SnapshotControl snapshot_control(const std::vector<ActionRecord>& records) {
 
 SnapshotLog::SnapshotLog(const std::vector<ActionRecord>& records, std::string repository_id,
                          Schedule schedule, std::map<std::string, WallTime> projects, WallTime now,
-                         std::set<std::string> units)
+                         std::set<std::string> units, bool second)
     : repository_id_(std::move(repository_id)),
       schedule_(std::move(schedule)),
       projects_(std::move(projects)),
       units_(std::move(units)),
+      second_(second),
       now_(now),
       control_(snapshot_control(records)),
       upkeep_{.repository_id = repository_id_} {
@@ -207,47 +209,60 @@ void SnapshotLog::add_verify_symptoms(std::vector<Symptom>& out) const {
                      .subject = project,
                      .text = "Snapshot " + last.damage.snapshot + " of " + subject.text() +
                              " is damaged, and later ones may be too. Run `restic check "
-                             "--read-data` and the repair that it names. Then run `kith snapshot "
-                             "create " +
-                             subject.name + "` and `kith snapshot verify " + subject.name +
-                             " --budget all`",
+                             "--read-data` and the repair that it names. Then run " +
+                             command("create " + subject.name) + " and " +
+                             command("verify " + subject.name + " --budget all"),
                      .output = listed(files),
                      .project = project});
     else if (last.setback.count != 0)
       out.push_back({.code = "snapshot_verify_failed",
                      .subject = project,
                      .text = "Snapshot " + last.tried + " of " + subject.text() +
-                             " has failed its verification. `kith snapshot verify " + subject.name +
-                             "` tries again, and shows the cause",
+                             " has failed its verification. " + command("verify " + subject.name) +
+                             " tries again, and shows the cause",
                      .output = last.setback.error,
                      .project = project});
   }
 }
 
+std::string SnapshotLog::command(const std::string& words) const {
+  return "`" + snapshot_command(words, second_) + "`";
+}
+
 std::vector<Symptom> SnapshotLog::symptoms() const {
+  std::vector<Symptom> out = plain_symptoms();
+  if (second_)
+    for (Symptom& one : out) {
+      one.code += "_second";
+      one.text = "Second repository: " + one.text;
+    }
+  return out;
+}
+
+std::vector<Symptom> SnapshotLog::plain_symptoms() const {
   if (control_.state == SnapshotControl::State::kUnconfirmed)
     return {{"snapshots_paused", "",
              "No snapshots are taken, because this cluster is new to the repository. Restore what "
-             "you need, and then run `kith snapshot resume`"}};
+             "you need, and then run " +
+                 command("resume")}};
   std::vector<Symptom> out;
   add_verify_symptoms(out);
   for (const auto& [project, created] : projects_) {
     if (!active() && overdue(project)) {
       out.push_back({"snapshots_paused", "",
-                     "Snapshots are paused, and one is overdue. Run `kith snapshot resume`"});
+                     "Snapshots are paused, and one is overdue. Run " + command("resume")});
       return out;
     }
     const SnapshotRecord last = record(project);
     const bool failed = last.setback.count != 0;
     const Subject subject = Subject::of_project(project, units_.contains(project));
     if (active() && last.good.gaps)
-      out.push_back(
-          {.code = "snapshot_has_gaps",
-           .subject = project,
-           .text =
-               "The last snapshot of " + subject.text() +
-               " lacks data or an image that was out of reach. `kith snapshot setup` shows which",
-           .project = project});
+      out.push_back({.code = "snapshot_has_gaps",
+                     .subject = project,
+                     .text = "The last snapshot of " + subject.text() +
+                             " lacks data or an image that was out of reach. " + command("setup") +
+                             " shows which",
+                     .project = project});
     if (!active() || (!failed && !overdue(project))) continue;
     const milliseconds age(std::max<int64_t>(now_.ms - last.good.at.ms, 0));
     out.push_back(
@@ -256,21 +271,23 @@ std::vector<Symptom> SnapshotLog::symptoms() const {
          .text = "The snapshot of " + subject.text() + (failed ? " has failed" : " is overdue") +
                  (last.good.id.empty() ? ", and it has no good one"
                                        : ", and its last good one is " + span_text(age) + " old") +
-                 ". `kith snapshot create " + subject.name + "` tries now, and shows the cause",
+                 ". " + command("create " + subject.name) + " tries now, and shows the cause",
          .output = last.setback.error,
          .host = last.setback.host,
          .project = project});
   }
   if (upkeep_.expiry.count >= (upkeep_.expiry.locked ? kLockedAttempts : 1))
-    out.push_back({"snapshot_prune_failed", "",
-                   "Old snapshots cannot be removed from the repository. If it is append-only, run "
-                   "`kith snapshot setup --keep all`",
-                   upkeep_.expiry.error});
+    out.push_back(
+        {"snapshot_prune_failed", "",
+         "Old snapshots cannot be removed from the repository. If it is append-only, run " +
+             command("setup --keep all"),
+         upkeep_.expiry.error});
   if (upkeep_.check.count != 0)
     out.push_back(
         {"snapshot_check_failed", "",
          "The check of the snapshot repository has failed. Run `restic check --read-data`, "
-         "and `kith snapshot resume` once that passes",
+         "and " +
+             command("resume") + " once that passes",
          upkeep_.check.error});
   else if (check_overdue())
     out.push_back({"snapshot_check_overdue", "",

@@ -20,6 +20,9 @@ constexpr const char* kControlAction = "snapshots/control";
 constexpr const char* kUpkeepAction = "snapshots/upkeep";
 constexpr std::string_view kProjectActionPrefix = "snapshot/";
 constexpr std::string_view kVerifyActionPrefix = "snapshots/verify/";
+constexpr const char* kKeysAction = "snapshots/keys";
+/// Before each of these names, for the second repository.
+constexpr std::string_view kSecondActions = "second/";
 constexpr size_t kMaxRecordedText = 1'000;
 constexpr size_t kMaxRecordedLeftOut = 16;
 
@@ -113,10 +116,10 @@ struct VerifyRecord {
 class SnapshotLog {
  public:
   /// `projects`: those that get snapshots, and when each was created. `units`: the protected hosts
-  /// among them.
+  /// among them. `records`: without kSecondActions in their names.
   SnapshotLog(const std::vector<ActionRecord>& records, std::string repository_id,
               Schedule schedule, std::map<std::string, WallTime> projects, WallTime now,
-              std::set<std::string> units = {});
+              std::set<std::string> units = {}, bool second = false);
 
   [[nodiscard]] const SnapshotControl& control() const { return control_; }
   [[nodiscard]] const UpkeepRecord& upkeep() const { return upkeep_; }
@@ -160,6 +163,8 @@ class SnapshotLog {
   [[nodiscard]] bool overdue(const std::string& project) const;
   [[nodiscard]] bool check_overdue() const;
   [[nodiscard]] bool any_damage() const;
+  [[nodiscard]] std::vector<Symptom> plain_symptoms() const;
+  [[nodiscard]] std::string command(const std::string& words) const;
   void add_verify_symptoms(std::vector<Symptom>& out) const;
   [[nodiscard]] WallTime retry_at(const Setback& setback, std::chrono::milliseconds longest) const;
   [[nodiscard]] Setback again(const Setback& before, const Error& error) const;
@@ -168,6 +173,7 @@ class SnapshotLog {
   Schedule schedule_;
   std::map<std::string, WallTime> projects_;
   std::set<std::string> units_;
+  bool second_;
   WallTime now_;
   SnapshotControl control_;
   UpkeepRecord upkeep_;

@@ -18,12 +18,13 @@ KITH_JSON_FUNCTIONS(RestorePart,
 struct StoredRestore : RestoreRecord {};
 KITH_JSON(StoredRestore, project, serial, phase, id, snapshot, parts, renames, running, mixed,
           decisions, spared, needs_images, written, kept, path, undoes, skips, incomplete, member,
-          stops, of_host)
+          stops, of_host, second)
 
 /// A record without a member is written as 0.4.0 wrote it.
 inline void to_json(Json& out, const RestoreRecord& record) {
   out = StoredRestore{record};
   if (!record.of_host) out.erase("of_host");
+  if (!record.second) out.erase("second");
   if (record.member.empty()) out.erase("member"), out.erase("stops");
 }
 inline void from_json(const Json& in, RestoreRecord& record) {

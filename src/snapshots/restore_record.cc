@@ -34,7 +34,7 @@ std::string RestoreRecord::command() const {
   const std::string start = "kith snapshot restore " + subject().name;
   if (!undoes.empty()) return start + " --undo";
   return start + " " + snapshot + (path.empty() ? "" : " --path " + shell_word(path)) +
-         (skips ? " --skip-damaged" : "");
+         (skips ? " --skip-damaged" : "") + (second ? " --second" : "");
 }
 
 std::string to_json(const RestoreRecord& record) {

@@ -70,6 +70,7 @@ struct RestoreRecord {
   /// The projects of that host that stay stopped while it `holds`. Empty: the whole unit stops.
   std::set<std::string> stops = {};
   bool of_host = false;  ///< `project` is a protected host; only for messages
+  bool second = false;   ///< the snapshot is in the second repository
   bool operator==(const RestoreRecord&) const = default;
 
   /// No service of the project may start, or none of `stops`.

@@ -242,12 +242,18 @@ Result<SnapshotSetting> snapshot_setting_from_json(std::string_view json, Snapsh
 }
 
 Result<SnapshotSetting> snapshot_setting_in(const DataDoc& secret) {
-  return snapshot_setting_from_json(as_text(from_base64(secret.data).value_or(Bytes{})));
+  SnapshotSetting base;
+  base.repository.second = secret.name.starts_with(kSecondSecretPrefix);
+  return snapshot_setting_from_json(as_text(from_base64(secret.data).value_or(Bytes{})), base);
 }
 
-std::optional<uint64_t> snapshot_secret_number(std::string_view name) {
-  if (!name.starts_with(kSnapshotSecretPrefix)) return std::nullopt;
-  return whole_number(name.substr(kSnapshotSecretPrefix.size()));
+std::optional<uint64_t> snapshot_secret_number(std::string_view name, bool second) {
+  const std::string_view prefix = second ? kSecondSecretPrefix : kSnapshotSecretPrefix;
+  return name.starts_with(prefix) ? whole_number(name.substr(prefix.size())) : std::nullopt;
+}
+
+std::string snapshot_command(const std::string& words, bool second) {
+  return "kith snapshot " + words + (second ? " --second" : "");
 }
 
 }  // namespace kith

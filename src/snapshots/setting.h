@@ -17,6 +17,8 @@ namespace kith {
 
 /// The secret `kith-snapshots-N` holds the setting. The highest N counts.
 constexpr std::string_view kSnapshotSecretPrefix = "kith-snapshots-";
+/// The same for the second repository, which has a setting and records of its own.
+constexpr std::string_view kSecondSecretPrefix = "kith-snapshots-second-";
 constexpr const char* kDefaultResticImage = "restic/restic:0.18.1";
 constexpr size_t kMaxSnapshotSetting = size_t{400} * 1024;
 constexpr size_t kMaxResticOptions = 50;
@@ -33,6 +35,7 @@ struct Repository {
   ImagePin image = {kDefaultResticImage};
   std::vector<std::string> options = {};  ///< restic's `-o KEY=VALUE`
   uint32_t limit_upload = 0;              ///< KiB/s of each restic; 0: none
+  bool second = false;                    ///< the name of its secret says so
 
   /// Without the login that it may hold.
   [[nodiscard]] std::string location() const;
@@ -72,7 +75,10 @@ struct SnapshotSetting {
                                                                  SnapshotSetting base = {});
 /// `secret` has a name with a number.
 [[nodiscard]] Result<SnapshotSetting> snapshot_setting_in(const DataDoc& secret);
-/// The N of a secret's name; nothing if it holds no setting.
-[[nodiscard]] std::optional<uint64_t> snapshot_secret_number(std::string_view name);
+/// The N of a secret's name; nothing if it holds no setting of that repository.
+[[nodiscard]] std::optional<uint64_t> snapshot_secret_number(std::string_view name,
+                                                             bool second = false);
+/// `kith snapshot WORDS`, with the option that names the repository.
+[[nodiscard]] std::string snapshot_command(const std::string& words, bool second);
 
 }  // namespace kith

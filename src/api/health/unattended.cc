@@ -48,21 +48,28 @@ std::vector<Symptom> unattended_symptoms(const Cluster& cluster, WallTime now) {
 }
 
 Unattended unattended_state(const Cluster& cluster, WallTime now) {
-  return {message_receivers(cluster), snapshot_status(cluster, now),
-          schedule_statuses(cluster, now), unattended_symptoms(cluster, now),
-          alerts::mutes_in_force(cluster.actions(alerts::kMuteAction), now)};
+  return {message_receivers(cluster),
+          snapshot_status(cluster, now),
+          schedule_statuses(cluster, now),
+          unattended_symptoms(cluster, now),
+          alerts::mutes_in_force(cluster.actions(alerts::kMuteAction), now),
+          snapshot_status(cluster, now, true)};
 }
 
 Json to_json(const Unattended& state) {
   Json out = {{"alert_receivers", state.alert_receivers},
               {"snapshot_state", state.snapshots.state},
               {"snapshots", Json::array()},
+              {"second_snapshot_state", state.second_snapshots.state},
+              {"second_snapshots", Json::array()},
               {"schedules", Json::array()},
               {"problems", Json::array()},
               {"mutes", Json::array()}};
   for (const alerts::Mute& mute : state.mutes) out["mutes"].push_back(mute_json(mute));
   for (const auto& [name, project] : state.snapshots.projects)
     out["snapshots"].emplace_back(last_snapshot_json(project))["project"] = name;
+  for (const auto& [name, project] : state.second_snapshots.projects)
+    out["second_snapshots"].emplace_back(last_snapshot_json(project))["project"] = name;
   for (const ScheduleStatus& schedule : state.schedules)
     out["schedules"].push_back(to_json(schedule));
   for (const Symptom& symptom : state.symptoms)

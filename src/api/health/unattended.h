@@ -20,6 +20,7 @@ struct Unattended {
   std::vector<ScheduleStatus> schedules;
   std::vector<Symptom> symptoms;
   std::vector<alerts::Mute> mutes = {};
+  SnapshotStatus second_snapshots = {};
 };
 [[nodiscard]] Unattended unattended_state(const Cluster& cluster, WallTime now);
 

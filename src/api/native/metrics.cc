@@ -232,6 +232,10 @@ void write_unattended(const Unattended& state, Writer& out) {
   out.head(snapshot, "gauge", "The time of a project's last good snapshot; 0 if it has none.");
   for (const auto& [name, project] : state.snapshots.projects)
     out.value(snapshot, label("project", name), seconds(project.last_at));
+  const std::string second = "kith_snapshot_second_last_success_time_seconds";
+  out.head(second, "gauge", "The same in the second repository.");
+  for (const auto& [name, project] : state.second_snapshots.projects)
+    out.value(second, label("project", name), seconds(project.last_at));
   const std::string run = "kith_schedule_last_success_time_seconds";
   out.head(run, "gauge", "When a scheduled run last succeeded; 0 if none has.");
   for (const ScheduleStatus& schedule : state.schedules)

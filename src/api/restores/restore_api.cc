@@ -47,10 +47,12 @@ void RestoreApi::list(const ExchangePtr& exchange) const {
     if (node.view.liveness == Liveness::kAlive && (node.self || reader.empty()))
       reader = node.view.id.docker_id();
   }
-  answer_step(exchange, Json{{"restores", records},
-                             {"snapshots", snapshot_status(cluster_, read_now().wall).state},
-                             {"reader", reader},
-                             {"data_hosts", data_hosts}});
+  answer_step(exchange,
+              Json{{"restores", records},
+                   {"snapshots", snapshot_status(cluster_, read_now().wall).state},
+                   {"second_snapshots", snapshot_status(cluster_, read_now().wall, true).state},
+                   {"reader", reader},
+                   {"data_hosts", data_hosts}});
 }
 
 void RestoreApi::step(const ExchangePtr& exchange, const std::string& name) {

@@ -66,8 +66,9 @@ Result<RestoreRecord> open_for_listing(SnapshotCatalog& catalog, const std::stri
 }  // namespace
 
 int list_snapshot_files(const AgentClient& agent, const std::string& project,
-                        const std::string& snapshot, const std::string& path, Format format) {
-  SnapshotCatalog catalog(agent, std::chrono::minutes(5));
+                        const std::string& snapshot, const std::string& path, bool second,
+                        Format format) {
+  SnapshotCatalog catalog(agent, std::chrono::minutes(5), second);
   catalog.client.quiet = true;
   const auto record = open_for_listing(catalog, project, snapshot);
   if (!record) return fail_with(record.error());

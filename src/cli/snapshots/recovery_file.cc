@@ -12,13 +12,13 @@
 #include "cli/snapshots/snapshot_env.h"
 #include "cli/terminal.h"
 #include "copier/tree/files.h"
+#include "snapshots/setting.h"
 
 namespace kith {
 namespace {
 
 constexpr const char* kRecoveryKey = "kith_recovery";
 constexpr int kRecoveryFormat = 1;
-constexpr const char* kDefaultRecoveryFile = "kith-recovery.json";
 
 /// The file may be the only copy of another repository's password.
 Status check_replaceable_recovery(const std::string& path, const Json& setting) {
@@ -61,8 +61,9 @@ Result<Json> read_recovery_file(const std::string& path, std::string_view text) 
   return setting;
 }
 
-Status write_recovery_file(const AgentClient& agent, const std::string& path) {
-  const auto setting = ask_json(agent, "/kith/v1/snapshots/recovery");
+Status write_recovery_file(const AgentClient& agent, const std::string& path, bool second) {
+  const auto setting =
+      ask_json(agent, std::string("/kith/v1/snapshots/recovery") + (second ? "?second=1" : ""));
   if (!setting) return fail(setting.error());
   const bool has_token =
       text_at(field(*setting, {"files"}), "RCLONE_CONFIG").find("token") != std::string::npos;
@@ -93,19 +94,20 @@ Status write_recovery_file(const AgentClient& agent, const std::string& path) {
   return {};
 }
 
-Status offer_recovery_file(const AgentClient& agent) {
+Status offer_recovery_file(const AgentClient& agent, bool second) {
+  const std::string name = second ? "kith-recovery-second.json" : "kith-recovery.json";
   if (isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0) {
-    print(std::string("\nWrite all that a restore needs to the private file ./") +
-          kDefaultRecoveryFile + "? [y/N] ");
+    print(std::string("\nWrite all that a restore needs to the private file ./") + name +
+          "? [y/N] ");
     (void)std::fflush(stdout);
     std::array<char, 16> line{};
     if (std::fgets(line.data(), line.size(), stdin) != nullptr &&
         (line[0] == 'y' || line[0] == 'Y'))
-      return write_recovery_file(agent, kDefaultRecoveryFile);
+      return write_recovery_file(agent, name, second);
   }
-  print(
-      "`kith snapshot setup --recovery-file FILE` writes one private file with all that a restore "
-      "needs. Write it again after each change.\n");
+  print("`" + snapshot_command("setup", second) +
+        " --recovery-file FILE` writes one private file with all that a restore "
+        "needs. Write it again after each change.\n");
   return {};
 }
 

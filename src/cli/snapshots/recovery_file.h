@@ -17,8 +17,9 @@ namespace kith {
 
 /// Of the cluster's setting. It replaces only a recovery file of the same repository. `-` is
 /// standard output.
-[[nodiscard]] Status write_recovery_file(const AgentClient& agent, const std::string& path);
+[[nodiscard]] Status write_recovery_file(const AgentClient& agent, const std::string& path,
+                                         bool second);
 /// Asks on a terminal, and otherwise prints the command.
-[[nodiscard]] Status offer_recovery_file(const AgentClient& agent);
+[[nodiscard]] Status offer_recovery_file(const AgentClient& agent, bool second);
 
 }  // namespace kith

@@ -111,6 +111,9 @@ Status SnapshotCatalog::read_state() {
   auto answer = ask_json(client.agent, "/kith/v1/restores");
   if (!answer) return fail(answer.error());
   state = std::move(*answer);
+  if (const auto has = second ? has_second_repository(client.agent) : true; !has || !*has)
+    return fail(has ? "there is no second repository. Leave out --second" : has.error().message);
+  if (second) state["snapshots"] = text_at(state, "second_snapshots");
   client.reader = text_at(state, "reader");
   for (const Json& record : field(state, {"restores"}))
     if (field(record, {"of_host"}) == true) client.units.insert(text_at(record, "project"));
@@ -118,8 +121,11 @@ Status SnapshotCatalog::read_state() {
 }
 
 Status SnapshotCatalog::read_snapshots() {
-  const auto body = client.agent.ask("GET", "/kith/v1/snapshots?all=1", {},
-                                     std::max(client.patience, AgentClient::kPatience));
+  const auto body =
+      client.agent.ask("GET", std::string("/kith/v1/snapshots?all=1") + (second ? "&second=1" : ""),
+                       {}, std::max(client.patience, AgentClient::kPatience));
+  if (!body && !second && has_second_repository(client.agent).value_or(false))
+    return fail(body.error().message + "\nAdd --second to use the second repository");
   if (!body) return fail(body.error());
   snapshots = Json::parse(*body, nullptr, false);
   if (!snapshots.is_array()) return fail("the agent's list of snapshots is not a JSON list");
@@ -236,10 +242,20 @@ Subject snapshot_subject(const Json& snapshot) {
   return Subject::of_project(text_at(snapshot, "project"), !field(snapshot, {"has"}).empty());
 }
 
+Result<bool> has_second_repository(const AgentClient& agent) {
+  const auto state = ask_json(agent, "/kith/v1/restores");
+  if (!state) return fail(state.error());
+  if (!state->contains("second_snapshots"))
+    return fail(
+        "a second repository needs kith 0.7.0 on every host. `kith node ls` shows the versions");
+  return text_at(*state, "second_snapshots") != "off";
+}
+
 RestoreRecord attempt_at(const Json& snapshot) {
   RestoreRecord out{text_at(snapshot, "project")};
   out.of_host = snapshot_subject(snapshot).is_host();
   out.snapshot = text_at(snapshot, "id");
+  out.second = field(snapshot, {"second"}) == true;
   out.id = out.snapshot + "-" + std::to_string(std::random_device()());
   for (const Json& part : field(snapshot, {"parts"})) {
     out.parts.push_back({text_at(part, "restic_id"), text_at(part, "node")});

@@ -12,7 +12,8 @@ namespace kith {
 /// What the commands that read snapshots ask the agent first.
 class SnapshotCatalog {
  public:
-  SnapshotCatalog(const AgentClient& agent, Duration patience) : client{agent, patience} {}
+  SnapshotCatalog(const AgentClient& agent, Duration patience, bool of_second)
+      : client{agent, patience}, second(of_second) {}
 
   /// The name under which the project has its snapshots. `project` empty: that of this folder.
   [[nodiscard]] Result<std::string> name_project(const std::string& project);
@@ -41,6 +42,7 @@ class SnapshotCatalog {
   [[nodiscard]] std::string near_name(const std::string& project) const;
 
   RestoreClient client;
+  bool second;     ///< it is about the second repository
   Json state;      ///< of GET /kith/v1/restores
   Json snapshots;  ///< oldest first
 
@@ -49,6 +51,9 @@ class SnapshotCatalog {
   std::string last_with_member_;  ///< the ID of the latest snapshot with a removed project
 };
 
+/// Whether the cluster has a second repository. It fails if the agent is older than that feature,
+/// and would take `second=1` for the first one.
+[[nodiscard]] Result<bool> has_second_repository(const AgentClient& agent);
 /// Of an element of GET /kith/v1/snapshots.
 [[nodiscard]] Subject snapshot_subject(const Json& snapshot);
 /// Whether it lacks something of the project. `member` empty: of a stack.

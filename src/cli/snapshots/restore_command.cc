@@ -27,7 +27,9 @@ namespace {
 class RestoreCommand {
  public:
   RestoreCommand(const AgentClient& agent, const SnapshotRestoreChoice& choice)
-      : agent_(agent), choice_(choice), catalog_(agent, std::chrono::seconds(choice.timeout_s)) {}
+      : agent_(agent),
+        choice_(choice),
+        catalog_(agent, std::chrono::seconds(choice.timeout_s), choice.second) {}
 
   int run() {
     if (const Status planned = prepare(); !planned) return fail_with(planned.error());
@@ -145,6 +147,8 @@ class RestoreCommand {
     // A restore on another host may have ended, with its last record still on the way.
     await_late_news([&] { return !catalog_.read_state() || !any_unfinished(*project); });
     if (choice_.undo) return plan_undo(*project);
+    if (choice_.snapshot.empty() && choice_.at.empty() && !wanted_snapshot(*project).empty())
+      catalog_.second = latest_record(*project).second;
     // An unfinished restore names its restore point as a snapshot.
     if (const std::string id = choice_.all ? "" : wanted_snapshot(*project);
         !choice_.at.empty() || id.starts_with(kPointIdPrefix))
@@ -263,7 +267,8 @@ class RestoreCommand {
       if (const std::string state = text_at(catalog_.state, "snapshots");
           state != "off" && state != "unconfirmed")
         return fail(
-            "this cluster has a repository already. Leave out --env-file, or change the repository "
+            "this cluster has a repository already. Leave out --env-file, add --second for the "
+            "second repository, or change the repository "
             "with `kith snapshot setup`");
       setup.existing = true;
       if (set_up_snapshots(agent_, setup) != 0) return fail("nothing was restored");
@@ -398,7 +403,8 @@ class RestoreCommand {
                                .path = last->path,
                                .undoes = last->undoes,
                                .member = last->member,
-                               .of_host = last->of_host};
+                               .of_host = last->of_host,
+                               .second = last->second};
     const auto read = client_.step("read", part_host(wanted), wanted);
     if (!read) return fail(read.error());
     const auto others = client_.member == last->member

@@ -23,6 +23,7 @@ struct SnapshotRestoreChoice {
   bool ignore_missing_images = false;
   bool skip_damaged = false;
   bool for_update = false;  ///< an update runs it, so what a stack only reads stays as it is
+  bool second = false;
   bool undo = false;
   bool abandon = false;
   bool dry_run = false;

@@ -21,7 +21,18 @@
 namespace kith {
 namespace {
 
-constexpr const char* kSnapshotSettingRoute = "/kith/v1/snapshots/setting";
+/// More parameters can follow, each after `&`.
+std::string snapshots_route(const std::string& below, bool second) {
+  return "/kith/v1/snapshots" + below + (second ? "?second=1" : "?second=0");
+}
+
+/// Each element is a value of `second`.
+Result<std::vector<bool>> repositories_meant(const AgentClient& agent, bool only_second) {
+  const Result<bool> has = has_second_repository(agent);
+  if (!only_second) return has.value_or(false) ? std::vector{false, true} : std::vector{false};
+  if (!has) return fail(has.error());
+  return std::vector{true};
+}
 
 /// The agent has the deadlines for restic.
 Result<Json> ask_snapshots(const AgentClient& agent, const char* method, const std::string& target,
@@ -72,7 +83,8 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
     // If the one in use is missing, its disk is more likely unmounted than lost.
     if (!setup.force &&
         repository.location() ==
-            text_at(ask_json(agent, kSnapshotSettingRoute).value_or(Json()), "repository"))
+            text_at(ask_json(agent, snapshots_route("/setting", setup.second)).value_or(Json()),
+                    "repository"))
       setup.existing = true;
     if (const std::string folder = repository.folder(); !folder.empty() && !setup.existing)
       if (const Status ready = prepare_repository_folder(folder); !ready)
@@ -100,7 +112,8 @@ Result<Json> posted_snapshot_setting(const AgentClient& agent, SnapshotSetup& se
 
 void print_snapshot_setting(const AgentClient& agent, const Json& setting) {
   for (const std::string& note : texts_at(setting, "notes")) print(note + ".\n");
-  print("Repository: " + text_at(setting, "repository") +
+  const bool second = field(setting, {"second"}) == true;
+  print("Repository: " + text_at(setting, "repository") + (second ? " (the second one)" : "") +
         "\nImage:      " + text_at(setting, "image") + "\nSchedule:   " + text_at(setting, "at") +
         " (" + text_at(setting, "timezone") + ")\nKeep:       " + text_at(setting, "keep") + "\n");
   for (const std::string& pattern : texts_at(setting, "exclude"))
@@ -115,7 +128,8 @@ void print_snapshot_setting(const AgentClient& agent, const Json& setting) {
   if (state == "unconfirmed")
     return print(
         "This cluster is new to the repository, and takes no snapshots yet. Restore what you need, "
-        "and then run `kith snapshot resume`.\n");
+        "and then run `" +
+        snapshot_command("resume", second) + "`.\n");
   Table table({"PROJECT", "LAST GOOD (UTC)", "NEXT (UTC)"});
   std::string remarks;
   for (const Json& project : field(setting, {"projects"})) {
@@ -128,18 +142,19 @@ void print_snapshot_setting(const AgentClient& agent, const Json& setting) {
       remarks += "Left out of " + name + ": " + what + "\n";
   }
   print("\n" + table.text() + remarks +
-        (state == "paused" ? "Snapshots are paused until `kith snapshot resume`.\n"
-                           : "`kith snapshot create` takes them now.\n"));
+        (state == "paused"
+             ? "Snapshots are paused until `" + snapshot_command("resume", second) + "`.\n"
+             : "`" + snapshot_command("create", second) + "` takes them now.\n"));
 }
 
-void explain_no_snapshot(const AgentClient& agent, const std::string& project) {
-  SnapshotCatalog catalog(agent, std::chrono::minutes(5));
+void explain_no_snapshot(const AgentClient& agent, const std::string& project, bool second) {
+  SnapshotCatalog catalog(agent, std::chrono::minutes(5), second);
   if (!catalog.read_state() || !catalog.read_snapshots()) return;
   const std::string unit = catalog.name_by_snapshots(project, {}).value_or(project);
   print(unit == project
             ? "There is no snapshot of " + project + "." + catalog.near_name(project) + "\n"
-            : project + " is in snapshots that `kith snapshot ls " + Subject::of_unit(unit).name +
-                  "` lists.\n",
+            : project + " is in snapshots that `" +
+                  snapshot_command("ls " + Subject::of_unit(unit).name, second) + "` lists.\n",
         stderr);
 }
 
@@ -147,13 +162,14 @@ void explain_no_snapshot(const AgentClient& agent, const std::string& project) {
 
 int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
   SnapshotSetup setup = options;
-  const auto posted = posted_snapshot_setting(agent, setup);
+  const auto meant = repositories_meant(agent, setup.second);
+  const auto posted = meant ? posted_snapshot_setting(agent, setup) : fail(meant.error());
   if (!posted) return fail_with(posted.error());
+  const std::string route = snapshots_route("/setting", setup.second);
   const std::string query =
-      std::string("?force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "");
-  const auto setting =
-      posted->empty() ? ask_json(agent, kSnapshotSettingRoute)
-                      : ask_snapshots(agent, "POST", kSnapshotSettingRoute + query, dump(*posted));
+      std::string("&force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "");
+  const auto setting = posted->empty() ? ask_json(agent, route)
+                                       : ask_snapshots(agent, "POST", route + query, dump(*posted));
   if (!setting) return fail_with(setting.error());
   if (!setting->contains("exclude") &&
       (!setup.exclude.empty() || !setup.options.empty() || !setup.limit_upload.empty()))
@@ -161,33 +177,45 @@ int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
         "the agent has ignored --exclude, --option and --limit-upload, which need kith 0.4.0 or "
         "later on every host. `kith node ls` shows the versions");
   if (setup.recovery_file != "-") print_snapshot_setting(agent, *setting);
+  if (setup.recovery_file != "-" && meant->size() > 1)
+    print("The second repository has a setting of its own: `kith snapshot setup --second`.\n");
   // A restore has its file already.
-  const Status kept = !setup.recovery_file.empty() ? write_recovery_file(agent, setup.recovery_file)
-                      : posted->empty() || options.existing ? Status{}
-                                                            : offer_recovery_file(agent);
+  const Status kept =
+      !setup.recovery_file.empty() ? write_recovery_file(agent, setup.recovery_file, setup.second)
+      : posted->empty() || options.existing ? Status{}
+                                            : offer_recovery_file(agent, setup.second);
   return kept ? 0 : fail_with(kept.error());
 }
 
-int switch_snapshots(const AgentClient& agent, const std::string& word) {
-  const auto setting = word == "off" ? ask_snapshots(agent, "DELETE", kSnapshotSettingRoute)
-                                     : ask_snapshots(agent, "POST", "/kith/v1/snapshots/" + word);
-  if (!setting) return fail_with(setting.error());
-  word == "off" ? print(
-                      "Snapshots are off, and the cluster has forgotten the password. The "
-                      "repository is unchanged.\n")
-                : print_snapshot_setting(agent, *setting);
+int switch_snapshots(const AgentClient& agent, const std::string& word, bool second) {
+  auto meant = repositories_meant(agent, second);
+  if (!meant) return fail_with(meant.error());
+  // There is no second one without the first.
+  if (word == "off" && meant->size() > 1) *meant = {true, false};
+  for (const bool one : *meant) {
+    const auto setting = word == "off"
+                             ? ask_snapshots(agent, "DELETE", snapshots_route("/setting", one))
+                             : ask_snapshots(agent, "POST", snapshots_route("/" + word, one));
+    if (!setting) return fail_with(setting.error());
+    if (word != "off" && one && !second) print("\n");
+    word == "off" ? print(std::string(one ? "Snapshots to the second repository" : "Snapshots") +
+                          " are off, and the cluster has forgotten the password. The "
+                          "repository is unchanged.\n")
+                  : print_snapshot_setting(agent, *setting);
+  }
   return 0;
 }
 
 Result<TakenSnapshot> take_snapshot(const AgentClient& agent, const std::string& project,
-                                    const std::string& kind) {
+                                    const std::string& kind, bool second) {
   using enum SnapshotNews::State;
   const bool terminal = isatty(STDOUT_FILENO) != 0;
-  const std::string subject = project_subject(agent, project).text();
+  const std::string subject =
+      project_subject(agent, project).text() + (second ? " in the second repository" : "");
   SnapshotNews last;
   bool repeated = false;
   const Status followed = agent.follow(
-      "/kith/v1/snapshots?project=" + percent_encode(project) + "&kind=" + kind,
+      snapshots_route("", second) + "&project=" + percent_encode(project) + "&kind=" + kind,
       [&](std::string_view line) {
         const SnapshotNews before = std::exchange(last, SnapshotNews::read(line));
         repeated = repeated || last.again;
@@ -217,29 +245,36 @@ Result<TakenSnapshot> take_snapshot(const AgentClient& agent, const std::string&
   return TakenSnapshot{last.id, !last.failing.empty()};
 }
 
-int create_snapshots(const AgentClient& agent, std::vector<std::string> projects) {
+int create_snapshots(const AgentClient& agent, std::vector<std::string> projects, bool second) {
+  const auto meant = repositories_meant(agent, second);
+  if (!meant) return fail_with(meant.error());
   if (projects.empty()) {
-    const auto setting = ask_json(agent, kSnapshotSettingRoute);
+    const auto setting = ask_json(agent, snapshots_route("/setting", second));
     if (!setting) return fail_with(setting.error());
     for (const Json& project : field(*setting, {"projects"}))
       projects.push_back(text_at(project, "name"));
   }
   int status = 0;
-  for (const std::string& project : projects)
-    if (const auto id =
-            take_snapshot(agent, unit_or_project(agent, project_meant(agent, project)), "manual");
-        !id)
-      status = fail_with(id.error());
+  for (const bool one : *meant)
+    for (const std::string& project : projects)
+      if (const auto id = take_snapshot(
+              agent, unit_or_project(agent, project_meant(agent, project)), "manual", one);
+          !id)
+        status = fail_with(id.error());
   return status;
 }
 
-int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format) {
+int show_snapshots(const AgentClient& agent, const std::string& project, bool all, bool second,
+                   Format format) {
+  const auto meant = repositories_meant(agent, second);
+  if (!meant) return fail_with(meant.error());
   const auto ask = [&](const std::string& name) {
     return ask_snapshots(
-        agent, "GET", "/kith/v1/snapshots?project=" + percent_encode(name) + (all ? "&all=1" : ""));
+        agent, "GET",
+        snapshots_route("", second) + "&project=" + percent_encode(name) + (all ? "&all=1" : ""));
   };
   // They need no repository, which may be slow or missing.
-  const bool has_points = format != Format::kJson && print_point_ranges(agent, project);
+  const bool has_points = format != Format::kJson && !second && print_point_ranges(agent, project);
   if (has_points &&
       text_at(ask_json(agent, "/kith/v1/restores").value_or(Json()), "snapshots") == "off") {
     print(
@@ -254,7 +289,9 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
     if (auto of_host = ask(unit_of_host(agent, project));
         of_host && !of_host->empty() && snapshot_subject(of_host->back()).is_host())
       list = std::move(of_host);
-  if (!list) return fail_with(list.error());
+  const std::string more =
+      meant->size() > 1 ? "\n`kith snapshot ls --second` lists the second repository.\n" : "";
+  if (!list) return fail_with(list.error()), print(more, stderr), 1;
   if (format == Format::kJson) return report_json(*list);
   Table table({"ID", "PROJECT", "TIME (UTC)", "KIND", "SIZE", "HOSTS", "NOTE"});
   for (const Json& one : *list) {
@@ -270,8 +307,8 @@ int show_snapshots(const AgentClient& agent, const std::string& project, bool al
                text_at(one, "kind"), size_text(count_at(one, "bytes")), listed(hosts),
                listed(notes)});
   }
-  print(table.text());
-  if (list->empty() && !project.empty()) explain_no_snapshot(agent, project);
+  print(table.text() + more);
+  if (list->empty() && !project.empty()) explain_no_snapshot(agent, project, second);
   return 0;
 }
 

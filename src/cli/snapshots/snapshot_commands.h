@@ -23,15 +23,18 @@ struct SnapshotSetup {
   std::vector<std::string> options = {};
   std::string limit_upload = {};
   std::string recovery_file = {};  ///< to write
+  bool second = false;
 };
 /// Without any option, it shows the setting.
 int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& setup);
+// These two concern both repositories, unless `second`.
 /// `word`: pause, resume or off.
-int switch_snapshots(const AgentClient& agent, const std::string& word);
+int switch_snapshots(const AgentClient& agent, const std::string& word, bool second);
 /// None: of every project.
-int create_snapshots(const AgentClient& agent, std::vector<std::string> projects);
+int create_snapshots(const AgentClient& agent, std::vector<std::string> projects, bool second);
 /// `all`: also those that are incomplete.
-int show_snapshots(const AgentClient& agent, const std::string& project, bool all, Format format);
+int show_snapshots(const AgentClient& agent, const std::string& project, bool all, bool second,
+                   Format format);
 
 struct TakenSnapshot {
   std::string id;
@@ -40,6 +43,6 @@ struct TakenSnapshot {
 /// Waits for a good snapshot, and prints its progress and result. `kind`: `manual` or `deploy`.
 [[nodiscard]] Result<TakenSnapshot> take_snapshot(const AgentClient& agent,
                                                   const std::string& project,
-                                                  const std::string& kind);
+                                                  const std::string& kind, bool second = false);
 
 }  // namespace kith

@@ -66,9 +66,9 @@ Status verify_one(const SnapshotCatalog& catalog, const std::string& project, co
 }  // namespace
 
 int verify_snapshots(const AgentClient& agent, const std::string& project,
-                     const std::string& snapshot, const std::string& budget) {
+                     const std::string& snapshot, const std::string& budget, bool second) {
   (void)std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  SnapshotCatalog catalog(agent, std::chrono::minutes(5));
+  SnapshotCatalog catalog(agent, std::chrono::minutes(5), second);
   const auto bytes = budget_bytes(budget);
   Status known = bytes ? catalog.read_state() : fail(bytes.error());
   if (known) known = catalog.read_snapshots();

@@ -23,6 +23,8 @@ const LAPSES: Record<string, string> = {
   run_overdue: "a scheduled run is overdue",
   snapshot_failed: "a snapshot failed",
   snapshot_overdue: "a snapshot is overdue",
+  snapshot_failed_second: "a snapshot to the second repository failed",
+  snapshot_overdue_second: "a snapshot to the second repository is overdue",
   restore_unfinished: "a restore is unfinished",
   alert_undelivered: "alerts are not delivered",
   host_cannot_alert: "a host cannot send alerts",

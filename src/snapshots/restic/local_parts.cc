@@ -13,18 +13,20 @@ constexpr const char* kLocalPartsAction = "snapshots/local";
 }  // namespace
 
 Result<std::shared_ptr<PartUpload>> LocalParts::start(PartOrder order, SnapshotSink sink) {
-  const auto setting = snapshot_setting(cluster_);
-  if (!setting || setting->repository_id != order.repository_id)
+  const std::vector<SnapshotSetting> settings = snapshot_settings(cluster_);
+  const auto setting =
+      std::ranges::find(settings, order.repository_id, &SnapshotSetting::repository_id);
+  if (setting == settings.end())
     return fail(ErrorCode::kUnavailable, "the snapshot setting has just changed. Try again");
-  Project& project = projects_[order.run.project];
+  const std::string key = upload_key(order.run.project, setting->repository.second);
+  Project& project = projects_[key];
   if (!project.upload.expired())
     return fail(ErrorCode::kConflict, "another snapshot of it is under way");
-  if (auto names = stored(); names.insert(order.run.project).second) store(names);
-  const auto ended = guard_(
-      [this, name = order.run.project] { loop_.post(guard_([this, name] { release(name); })); });
+  if (auto names = stored(); names.insert(key).second) store(names);
+  const auto ended = guard_([this, key] { loop_.post(guard_([this, key] { release(key); })); });
   const std::shared_ptr<PartUpload> upload(
-      new PartUpload(loop_, cluster_, *setting, std::move(order), project.memory, keys_,
-                     std::move(sink)),
+      new PartUpload(loop_, cluster_, *setting, std::move(order), project.memory,
+                     setting->repository.second ? second_keys_ : first_keys_, std::move(sink)),
       [ended](const PartUpload* one) { delete one, ended(); });
   project.upload = upload;
   return upload;
@@ -56,16 +58,19 @@ void LocalParts::store(const std::set<std::string>& projects) {
 }
 
 void LocalParts::tidy() {
-  const auto setting = snapshot_setting(cluster_);
-  const auto covered =
-      setting ? snapshot_log(cluster_, *setting, {}).projects() : std::map<std::string, WallTime>{};
+  const std::vector<SnapshotSetting> settings = snapshot_settings(cluster_);
+  std::map<std::string, std::string> covered;  // projects by their keys
+  for (const SnapshotSetting& setting : settings) {
+    const SnapshotLog log = snapshot_log(cluster_, setting, {});
+    for (const auto& [project, created] : log.projects())
+      covered[upload_key(project, setting.repository.second)] = project;
+  }
   std::set<std::string> gone = stored();
   for (const auto& [name, project] : projects_) gone.insert(name);
   std::vector<std::string> checkpoints;
   std::erase_if(gone, [&](const std::string& name) {
-    const SnapshotPlan plan = covered.contains(name)
-                                  ? snapshot_plan(cluster_, name, setting->repository)
-                                  : SnapshotPlan{};
+    const SnapshotPlan plan =
+        covered.contains(name) ? snapshot_plan(cluster_, covered.at(name)) : SnapshotPlan{};
     const bool stays = !projects_[name].upload.expired() || !plan.obstacle.empty() ||
                        std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) != 0;
     stays ? checkpoints.push_back(snapshot_work_name(name)) : void(projects_.erase(name));
@@ -73,9 +78,11 @@ void LocalParts::tidy() {
   });
   std::vector<std::string> volumes;
   for (const std::string& name : gone) volumes.push_back(builds_volume(name));
-  if (!setting) volumes.emplace_back(kResticCacheVolume);
+  if (settings.empty()) volumes.emplace_back(kResticCacheVolume);
   // The copier also deletes what 0.3.0 has left of the others.
-  const auto has_data = [](const std::string& name) { return name != kClusterProject; };
+  const auto has_data = [](const std::string& name) {
+    return name != kClusterProject && name != snapshot_work_name(upload_key(kClusterProject, true));
+  };
   if (gone.empty() && std::ranges::none_of(checkpoints, has_data))
     return remove_volumes(volumes, gone);
   cluster_.storage()->copies().drop_checkpoints(

@@ -4,7 +4,7 @@
 
 namespace kith {
 
-/// This host's uploads, one for each project, and what they leave on its disks.
+/// This host's uploads, one for each project and repository, and what they leave on its disks.
 class LocalParts {
  public:
   LocalParts(Loop& loop, Cluster& cluster) : loop_(loop), cluster_(cluster) {}
@@ -30,8 +30,9 @@ class LocalParts {
 
   Loop& loop_;
   Cluster& cluster_;
-  std::map<std::string, Project> projects_;
-  std::shared_ptr<RepositoryKeys> keys_ = std::make_shared<RepositoryKeys>();
+  std::map<std::string, Project> projects_;  ///< by `upload_key`
+  std::shared_ptr<RepositoryKeys> first_keys_ = std::make_shared<RepositoryKeys>();
+  std::shared_ptr<RepositoryKeys> second_keys_ = std::make_shared<RepositoryKeys>();
   HttpCall call_;
   CallbackGuard guard_;
 };

@@ -92,15 +92,18 @@ SnapshotNews SnapshotNews::read(std::string_view line) {
           texts_at(json, "failing")};
 }
 
-std::string snapshot_work_name(const std::string& project) {
-  constexpr size_t kLongest = 64;
-  const bool plain =
-      project.size() <= kLongest && snapshot_root(project).find('%') == std::string::npos;
-  return plain ? project : std::to_string(stable_hash(project));
+std::string upload_key(const std::string& project, bool second) {
+  return snapshot_action(second, project);
 }
 
-std::string builds_volume(const std::string& project) {
-  return "kith-restic-builds-" + snapshot_work_name(project);
+std::string snapshot_work_name(const std::string& key) {
+  constexpr size_t kLongest = 64;
+  const bool plain = key.size() <= kLongest && snapshot_root(key).find('%') == std::string::npos;
+  return plain ? key : std::to_string(stable_hash(key));
+}
+
+std::string builds_volume(const std::string& key) {
+  return "kith-restic-builds-" + snapshot_work_name(key);
 }
 
 PartUpload::PartUpload(Loop& loop, Cluster& cluster, const SnapshotSetting& setting,
@@ -114,10 +117,10 @@ PartUpload::PartUpload(Loop& loop, Cluster& cluster, const SnapshotSetting& sett
       memory_(std::move(memory)),
       keys_(std::move(keys)),
       sink_(std::move(sink)),
-      name_("backup-" + snapshot_work_name(order_.run.project)),
+      key_(upload_key(order_.run.project, repository_.second)),
+      name_("backup-" + snapshot_work_name(key_)),
       root_(snapshot_root(order_.run.project)),
-      checkpoint_{
-          .name = snapshot_work_name(order_.run.project), .items = {}, .copying = memory_->copying},
+      checkpoint_{.name = snapshot_work_name(key_), .items = {}, .copying = memory_->copying},
       contents_{.anonymous = order_.part.anonymous, .left_out = order_.left_out},
       watch_(loop, [this] { watch(); }) {
   exclude(setting.exclude);
@@ -151,8 +154,7 @@ void PartUpload::watch() {
     for (const SlotVolume& volume : order_.part.anonymous)
       if (volume.service == service.doc.name)
         found.push_back({volume, service.doc.id, cluster_.self()});
-  const SnapshotPlan plan =
-      snapshot_plan(cluster_, order_.run.project, repository_, std::move(found));
+  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, std::move(found));
   if (std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) == 0)
     give_up(plan.obstacle.empty() ? "its data has moved to another host" : plan.obstacle);
 }
@@ -230,14 +232,30 @@ void PartUpload::list_keys() {
             std::istringstream names(*list);
             for (std::string name; names >> name && keys_->names.size() < kMaxRepositoryKeys;)
               if (name.size() == 64 && from_hex(name)) keys_->names.push_back(name);
+            cluster_.write_action(
+                snapshot_action(repository_.second, kKeysAction),
+                dump({{"repository_id", order_.repository_id}, {"keys", keys_->names}}),
+                [](const Status&) {});
             take_checkpoint();
           }};
+}
+
+/// The other repository may be out of reach, so its keys are those that a host has last listed.
+std::vector<std::string> PartUpload::keys_of_both() const {
+  std::set<std::string> out(keys_->names.begin(), keys_->names.end());
+  if (const auto other = snapshot_setting(cluster_, !repository_.second))
+    for (const ActionRecord& record : snapshot_actions(cluster_, !repository_.second, kKeysAction))
+      if (const Json listed = parse_sorted(record.body);
+          text_at(listed, "repository_id") == other->repository_id)
+        for (const std::string& name : texts_at(listed, "keys"))
+          if (from_hex(name) && out.size() < 2 * kMaxRepositoryKeys) out.insert(name);
+  return {out.begin(), out.end()};
 }
 
 void PartUpload::take_checkpoint() {
   checkpoint_.items = order_.part.items;
   checkpoint_.live = order_.part.live;
-  checkpoint_.keys = keys_->names;
+  checkpoint_.keys = keys_of_both();
   memory_->held = {checkpoint_, {}};
   checkpoint_by_ = read_now().mono + kCheckpointDeadline;
   cluster_.storage()->copies().checkpoint(
@@ -259,7 +277,7 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   if (memory_->held) memory_->held->second = checkpoint.trees;
   detached_ = checkpoint.detached;
   // A first checkpoint can take hours, in which the project may have been restored or removed.
-  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
+  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project);
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
   // A folder that is only read counts as its readers' gap, so that it holds up no other restore.
   const auto is_gap = [&](const StorageItem& item) {
@@ -312,9 +330,9 @@ void PartUpload::export_builds() {
     contents_.images.push_back(builds.back().key);
   if (builds.empty()) return upload(false);
   export_ = std::make_unique<BuildExport>(
-      loop_, cluster_, repository_,
-      ResticJob{name_, {}, {{builds_volume(order_.run.project), "/images", true}}}, builds.back(),
-      "/" + snapshot_image_path(builds.back().key), [this, &builds](const Status& saved) {
+      loop_, cluster_, repository_, ResticJob{name_, {}, {{builds_volume(key_), "/images", true}}},
+      builds.back(), "/" + snapshot_image_path(builds.back().key),
+      [this, &builds](const Status& saved) {
         if (saved) {
           memory_->exported.insert(builds.back().key);
           return export_builds();
@@ -382,7 +400,7 @@ void PartUpload::upload(bool after_lock) {
   for (const DataTree& tree : contents_.trees)
     job.mounts.push_back({tree.path, root_ + "/" + snapshot_path(tree.item)});
   if (!contents_.images.empty())
-    job.mounts.push_back({builds_volume(order_.run.project), root_ + "/images", true});
+    job.mounts.push_back({builds_volume(key_), root_ + "/images", true});
   memory_->exported = {contents_.images.begin(), contents_.images.end()};
   job.files.push_back({root_ + "/" + kContentsFile, to_json(contents_)});
   if (order_.index == 1) job.files.push_back({root_ + "/" + kDefinitionsFile, definitions_.json});
@@ -435,7 +453,9 @@ void PartUpload::spoiled(const std::string& why) {
   tell({.state = SnapshotNews::State::kFailed,
         .error = why +
                  ", and the disk has no room to copy all files that change. Free some space, leave "
-                 "files out with `kith snapshot setup --exclude`, or label a mount without a "
+                 "files out with `" +
+                 snapshot_command("setup", repository_.second) +
+                 " --exclude`, or label a mount without a "
                  "database io.kith.snapshot=live",
         .costly = true});
 }

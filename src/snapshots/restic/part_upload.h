@@ -36,9 +36,11 @@ struct SnapshotNews {
 /// Never called from within a call. It may destroy what calls it.
 using SnapshotSink = std::function<void(const SnapshotNews&)>;
 
-/// Of a project's checkpoint, restic job and volume of builds.
-[[nodiscard]] std::string snapshot_work_name(const std::string& project);
-[[nodiscard]] std::string builds_volume(const std::string& project);
+/// Each repository has its own upload of a project, so that a slow one does not hold up the other.
+[[nodiscard]] std::string upload_key(const std::string& project, bool second);
+/// Of an upload's checkpoint, restic job and volume of builds.
+[[nodiscard]] std::string snapshot_work_name(const std::string& key);
+[[nodiscard]] std::string builds_volume(const std::string& key);
 
 /// What a host remembers of a project from one upload to the next.
 struct UploadMemory {
@@ -76,6 +78,7 @@ class PartUpload {
   void confirm();
   void uploaded(const std::string& output);
 
+  [[nodiscard]] std::vector<std::string> keys_of_both() const;
   [[nodiscard]] std::string script(bool after_lock) const;
   void upload_failed(const Error& error);
   /// Has the next attempt copy more, or gives up.
@@ -96,6 +99,7 @@ class PartUpload {
   std::shared_ptr<UploadMemory> memory_;
   std::shared_ptr<RepositoryKeys> keys_;
   SnapshotSink sink_;
+  std::string key_;
   std::string name_;
   std::string root_;
   CheckpointOrder checkpoint_;

@@ -11,7 +11,7 @@ namespace {
 std::optional<SnapshotSetting> setting_with_rclone(const Cluster& cluster,
                                                    const Repository& repository) {
   if (!repository.files.contains(kRcloneConfig)) return std::nullopt;
-  auto setting = snapshot_setting(cluster);
+  auto setting = snapshot_setting(cluster, repository.second);
   if (!setting || setting->repository.env != repository.env ||
       !setting->repository.files.contains(kRcloneConfig))
     return std::nullopt;

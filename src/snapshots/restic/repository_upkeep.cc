@@ -8,10 +8,13 @@ namespace {
 
 /// So that weekly checks read all data once a year.
 constexpr uint32_t kCheckSubsets = 52;
-constexpr const char* kUpkeepJob = "upkeep";
 /// A lock is stale after 30 minutes, or at once if it is from an earlier run of the same job.
 constexpr std::string_view kUnlock = "restic unlock >/dev/null\n";
 constexpr std::chrono::milliseconds kRestoredSnapshotStays = std::chrono::days(30);
+
+std::string upkeep_job(const Repository& repository) {
+  return repository.second ? "upkeep-second" : "upkeep";
+}
 
 /// The undoing of a restore needs the files that it has not replaced.
 std::vector<std::string> without_restored(std::vector<std::string> expired,
@@ -34,11 +37,10 @@ std::vector<std::string> without_restored(std::vector<std::string> expired,
 ResticRun unlock_repository(Loop& loop, Cluster& cluster, Repository repository,
                             ResticRun::Done done) {
   // Twice, because a thread of the first may have the process ID that the lock names.
-  return {loop,
-          cluster,
-          std::move(repository),
-          {.name = kUpkeepJob, .script = std::string(kUnlock).append(kUnlock), .impatient = true},
-          std::move(done)};
+  ResticJob job{.name = upkeep_job(repository),
+                .script = std::string(kUnlock).append(kUnlock),
+                .impatient = true};
+  return {loop, cluster, std::move(repository), std::move(job), std::move(done)};
 }
 
 ResticRun list_and_verify(Loop& loop, Cluster& cluster, const SnapshotSetting& setting,
@@ -57,8 +59,9 @@ ResticRun list_and_verify(Loop& loop, Cluster& cluster, const SnapshotSetting& s
                       "snapshot " + id + " or its marker has been removed from the repository"},
                      {});
       lost.good = {.at = lost.good.at};  // so that no other host's record brings it back
-      cluster.write_action(std::string(kProjectActionPrefix) + project, to_json(lost),
-                           [](const Status&) {});
+      cluster.write_action(
+          snapshot_action(setting.repository.second, kProjectActionPrefix) + project, to_json(lost),
+          [](const Status&) {});
     }
   };
   return list_snapshots(loop, cluster, setting.repository,
@@ -118,7 +121,9 @@ void RepositoryUpkeep::run(std::string script,
   run_ = {loop_,
           cluster_,
           setting_.repository,
-          {.name = kUpkeepJob, .script = std::move(script), .stall = std::chrono::hours(1)},
+          {.name = upkeep_job(setting_.repository),
+           .script = std::move(script),
+           .stall = std::chrono::hours(1)},
           [this, judge = std::move(judge)](const Result<std::string>& output) {
             record(output ? judge(*output) : fail(output.error()));
           }};
@@ -126,7 +131,7 @@ void RepositoryUpkeep::run(std::string script,
 
 void RepositoryUpkeep::record(const Result<bool>& outcome) {
   cluster_.write_action(
-      kUpkeepAction,
+      snapshot_action(setting_.repository.second, kUpkeepAction),
       to_json(snapshot_log(cluster_, setting_, read_now().wall).after(step_, outcome)),
       guard_([done = done_, worked = outcome.has_value()](const Status&) { done(worked); }));
 }

@@ -152,7 +152,7 @@ void RestoreDownload::load_build(const ImagePin& pin) {
                                                 pull_command(pin.name, pin.id));
                   const RestoreRecord& record = snapshot_.record;
                   if (is_damage(done.error().message))
-                    record_damage(snapshot_.cluster, record.project,
+                    record_damage(snapshot_.cluster, record,
                                   {record.snapshot, {"/" + snapshot_image_path(pin.key)}}, [] {});
                   lacks_image(pin, "cannot read image " + pin.name + ": " + done.error().message);
                 });

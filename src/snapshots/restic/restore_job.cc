@@ -76,7 +76,7 @@ void RestoreWork::fetched(Status outcome, const std::function<void(const Status&
   for (const auto& [loss, why] : report_.damaged()) found.files.insert(loss.location);
   if (!outcome)
     outcome = fail("snapshot " + found.snapshot + " is damaged, and " + outcome.error().message);
-  record_damage(snapshot_.cluster, snapshot_.record.project, found,
+  record_damage(snapshot_.cluster, snapshot_.record, found,
                 guard_([outcome, done] { done(outcome); }));
 }
 

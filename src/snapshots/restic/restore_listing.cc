@@ -53,7 +53,7 @@ ResticRun list_files(const OpenSnapshot& snapshot,
           [&cluster = snapshot.cluster, record = snapshot.record,
            done = std::move(done)](const Result<std::string>& ended) {
             if (!ended && is_damage(ended.error().message))
-              record_damage(cluster, record.project, {record.snapshot}, [] {});
+              record_damage(cluster, record, {record.snapshot}, [] {});
             done(ended ? Status{} : fail(ended.error().message));
           }};
 }

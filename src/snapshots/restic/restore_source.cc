@@ -104,17 +104,16 @@ SourceReading::SourceReading(Loop& loop, Cluster& cluster, const Repository& rep
         });
     return;
   }
-  run_ =
-      ResticRun(loop, cluster, repository, {.script = source_script(record_), .impatient = true},
-                [this](const Result<std::string>& output) {
-                  if (output) return end(output);
-                  const std::string why = output.error().message;
-                  if (!is_damage(why)) return end(fail(why));
-                  record_damage(cluster_, record_.project, {record_.snapshot}, guard_([this, why] {
-                                  end(fail("snapshot " + record_.snapshot +
-                                           " is damaged, so choose another one: " + why));
-                                }));
-                });
+  run_ = ResticRun(loop, cluster, repository, {.script = source_script(record_), .impatient = true},
+                   [this](const Result<std::string>& output) {
+                     if (output) return end(output);
+                     const std::string why = output.error().message;
+                     if (!is_damage(why)) return end(fail(why));
+                     record_damage(cluster_, record_, {record_.snapshot}, guard_([this, why] {
+                                     end(fail("snapshot " + record_.snapshot +
+                                              " is damaged, so choose another one: " + why));
+                                   }));
+                   });
 }
 
 std::string SourceReading::key_of(const RestoreRecord& record) {

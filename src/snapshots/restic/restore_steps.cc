@@ -147,7 +147,7 @@ class RestoreSteps::Impl {
                   "this host has " + std::to_string(kMaxOpenRestores) +
                       " snapshots open. Finish their restores, and wait 5 minutes");
     if (record.from_points()) return OpenSnapshot{loop_, cluster_, {}, record, std::move(source)};
-    const auto setting = snapshot_setting(cluster_);
+    const auto setting = snapshot_setting(cluster_, record.second);
     if (!setting) return fail(setting.error());
     return OpenSnapshot{loop_, cluster_, setting->repository, record, std::move(source)};
   }

@@ -38,8 +38,9 @@ Verification::Verification(OpenSnapshot snapshot, int64_t budget, std::function<
 
 SnapshotLog Verification::log() const {
   const Cluster& cluster = snapshot_.cluster;
-  return snapshot_log(cluster, snapshot_setting(cluster).value_or(SnapshotSetting{}),
-                      read_now().wall);
+  return snapshot_log(
+      cluster, snapshot_setting(cluster, snapshot_.record.second).value_or(SnapshotSetting{}),
+      read_now().wall);
 }
 
 void Verification::measure_room() {
@@ -168,7 +169,7 @@ void Verification::finish(const Status& outcome) {
                        {"files", read_.files}, {"total_files", read_.total_files},
                        {"notes", notes_},      {"damaged", !record.damage.snapshot.empty()}};
   snapshot_.cluster.write_action(
-      std::string(kVerifyActionPrefix) + project, to_json(record),
+      snapshot_action(snapshot_.record.second, kVerifyActionPrefix) + project, to_json(record),
       guard_([this, outcome, answer = dump(answer)](const Status& written) {
         const Status& first = outcome ? written : outcome;
         end(first ? Result<std::string>(answer) : fail(first.error().message));
@@ -184,6 +185,7 @@ WeeklyVerification::WeeklyVerification(Loop& loop, Cluster& cluster, SnapshotSet
       record_{std::move(project)},
       done_(std::move(done)) {
   record_.id = "verify";
+  record_.second = setting_.repository.second;
   record_.snapshot =
       snapshot_log(cluster, setting_, read_now().wall).record(record_.project).good.id;
   listing_ =
@@ -206,7 +208,7 @@ void WeeklyVerification::read(const std::vector<Snapshot>& all) {
 }
 
 void WeeklyVerification::give_up(const Error& why) {
-  cluster_.write_action(std::string(kVerifyActionPrefix) + record_.project,
+  cluster_.write_action(snapshot_action(record_.second, kVerifyActionPrefix) + record_.project,
                         to_json(snapshot_log(cluster_, setting_, read_now().wall)
                                     .unverified(record_.project, record_.snapshot, why)),
                         guard_([done = done_](const Status&) { done(); }));

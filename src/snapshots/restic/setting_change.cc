@@ -46,26 +46,30 @@ ResticRun open_repository(Loop& loop, Cluster& cluster, Repository repository, R
                            kRepositoryPatience, renewed, std::move(done));
 }
 
-void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done) {
-  const auto secrets = snapshot_secrets(cluster);
+void remove_snapshot_secrets(Cluster& cluster, bool second, uint64_t number,
+                             const Cluster::Done& done) {
+  const auto secrets = snapshot_secrets(cluster, second);
   if (secrets.empty() || secrets.begin()->first >= number) return done({});
   cluster.remove_data(DataKind::kSecret, secrets.begin()->second.doc->id,
-                      [&cluster, number, done](const Status& removed) {
-                        removed ? remove_snapshot_secrets(cluster, number, done) : done(removed);
+                      [&cluster, second, number, done](const Status& removed) {
+                        removed ? remove_snapshot_secrets(cluster, second, number, done)
+                                : done(removed);
                       });
 }
 
 void store_snapshot_setting(Cluster& cluster, const SnapshotSetting& setting,
                             const Cluster::Done& done) {
+  const bool second = setting.repository.second;
   // By the clock, so that the secret in an old backup does not replace a later one.
   uint64_t number = read_now().wall.ms / 1000;
-  for (const auto& [other, secret] : snapshot_secrets(cluster))
+  for (const auto& [other, secret] : snapshot_secrets(cluster, second))
     number = std::max(number, other + 1);
   cluster.create_data(
-      DataKind::kSecret, std::string(kSnapshotSecretPrefix) + std::to_string(number), {},
-      to_base64(as_bytes(to_json(setting))), {},
-      [&cluster, number, done](const Result<std::string>& id) {
-        id ? remove_snapshot_secrets(cluster, number, done) : done(fail(id.error()));
+      DataKind::kSecret,
+      std::string(second ? kSecondSecretPrefix : kSnapshotSecretPrefix) + std::to_string(number),
+      {}, to_base64(as_bytes(to_json(setting))), {},
+      [&cluster, second, number, done](const Result<std::string>& id) {
+        id ? remove_snapshot_secrets(cluster, second, number, done) : done(fail(id.error()));
       });
 }
 
@@ -76,10 +80,12 @@ SettingChange::SettingChange(Loop& loop, Cluster& cluster, ImageResolver& images
       setting_(std::move(setting)),
       choice_(choice),
       done_(std::move(done)) {
-  loop.post(guard_([this, &images] {
-    choice_.tries ? resolve_image(images)
-                  : store(snapshot_control(cluster_.actions(kControlAction)));
-  }));
+  loop.post(
+      guard_([this, &images] { choice_.tries ? resolve_image(images) : store(known_control()); }));
+}
+
+SnapshotControl SettingChange::known_control() const {
+  return snapshot_control(snapshot_actions(cluster_, setting_.repository.second, kControlAction));
 }
 
 void SettingChange::end(const Status& status) {
@@ -109,6 +115,15 @@ void SettingChange::open() {
           return repository_is_missing(id.error()) && !choice_.existing ? initialise()
                                                                         : end(fail(id.error()));
         setting_.repository_id = *id;
+        const bool second = setting_.repository.second;
+        if (const auto other = snapshot_setting(cluster_, !second);
+            other && other->repository_id == *id)
+          return end(
+              fail(ErrorCode::kConflict,
+                   setting_.repository.location() + " is the " + (second ? "first" : "second") +
+                       " repository, or a copy of its files. " +
+                       (second ? "Name an empty place"
+                               : "To make it the first, run `kith snapshot off --second` before")));
         ask_others();
       },
       &setting_.repository);
@@ -153,7 +168,7 @@ void SettingChange::ask_others() {
 
 /// The empty projects of a new cluster must not become the latest snapshots of a lost one.
 void SettingChange::look_for_snapshots() {
-  const SnapshotControl known = snapshot_control(cluster_.actions(kControlAction));
+  const SnapshotControl known = known_control();
   if (known.repository_id == setting_.repository_id) return store(known);
   const SnapshotControl fresh{
       known.sequence, setting_.repository_id, SnapshotControl::State::kActive,
@@ -173,7 +188,8 @@ void SettingChange::look_for_snapshots() {
           setting_.keep.all = true;
           notes_.emplace_back(
               "The repository has earlier snapshots of this cluster. None is removed until you run "
-              "`kith snapshot setup --keep RULES`");
+              "`" +
+              snapshot_command("setup", setting_.repository.second) + " --keep RULES`");
         }
         store(control);
       });
@@ -187,10 +203,11 @@ void SettingChange::store(SnapshotControl control) {
     store_snapshot_setting(cluster_, setting_,
                            guard_([this](const Status& stored) { end(stored); }));
   });
-  cluster_.write_action(
-      kControlAction, to_json(control), guard_([this, store_setting](const Status& written) {
-        written ? postpone_expiry(cluster_, setting_, store_setting) : end(written);
-      }));
+  cluster_.write_action(snapshot_action(setting_.repository.second, kControlAction),
+                        to_json(control), guard_([this, store_setting](const Status& written) {
+                          written ? postpone_expiry(cluster_, setting_, store_setting)
+                                  : end(written);
+                        }));
 }
 
 }  // namespace kith

@@ -17,7 +17,8 @@ namespace kith {
 void store_snapshot_setting(Cluster& cluster, const SnapshotSetting& setting,
                             const Cluster::Done& done);
 /// Removes the secrets whose numbers are below `number`, the oldest first.
-void remove_snapshot_secrets(Cluster& cluster, uint64_t number, const Cluster::Done& done);
+void remove_snapshot_secrets(Cluster& cluster, bool second, uint64_t number,
+                             const Cluster::Done& done);
 
 /// Tries a setting on every reachable host, and then stores it. The old one holds until then.
 class SettingChange {
@@ -43,6 +44,7 @@ class SettingChange {
   void look_for_snapshots();
   void store(SnapshotControl control);
 
+  [[nodiscard]] SnapshotControl known_control() const;
   void end(const Status& status);
 
   Loop& loop_;

@@ -21,37 +21,38 @@ constexpr Duration kAfterUnrecorded = std::chrono::minutes(10);
 constexpr Duration kLongestStartUp = std::chrono::minutes(10);
 
 /// rclone renews those while restic runs.
-std::string setting_without_tokens(const Cluster& cluster) {
-  auto setting = snapshot_setting(cluster);
+std::string setting_without_tokens(const Cluster& cluster, bool second) {
+  auto setting = snapshot_setting(cluster, second);
   if (setting) setting->repository.files.erase(kRcloneConfig);
   return setting ? to_json(*setting) : "";
 }
 
 }  // namespace
 
-SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster)
+SnapshotDriver::SnapshotDriver(Loop& loop, Cluster& cluster, LocalParts& parts, bool second)
     : loop_(loop),
       cluster_(cluster),
-      parts_(loop, cluster),
+      parts_(parts),
+      second_(second),
       unlocks_left_(kUnlockTries),
       synced_at_(read_now().mono + kSnapshotsAfterStart),
       timer_(loop, [this] { tick(); }),
-      events_(cluster.subscribe(
-          [this, known = setting_without_tokens(cluster)](const ClusterEvent& event) mutable {
-            // It may be an incompatible host, which has a majority from now on.
-            if (event.type == "node" && (event.action == "join" || event.action == "return") &&
-                !known.empty())
-              return wake();
-            if (event.type != "secret" || !snapshot_secret_number(event.name)) return;
-            if (const std::string now = setting_without_tokens(cluster_);
-                std::exchange(known, now) != now) {
-              upkeep_.reset();  // it may be about another repository, or keep too little
-              verification_.reset();
-            }
-            attempts_.clear();
-            tidy_at_ = read_now().mono;
-            wake();
-          })) {
+      events_(cluster.subscribe([this, known = setting_without_tokens(cluster, second)](
+                                    const ClusterEvent& event) mutable {
+        // It may be an incompatible host, which has a majority from now on.
+        if (event.type == "node" && (event.action == "join" || event.action == "return") &&
+            !known.empty())
+          return wake();
+        if (event.type != "secret" || !snapshot_secret_number(event.name, second_)) return;
+        if (const std::string now = setting_without_tokens(cluster_, second_);
+            std::exchange(known, now) != now) {
+          upkeep_.reset();  // it may be about another repository, or keep too little
+          verification_.reset();
+        }
+        attempts_.clear();
+        tidy_at_ = read_now().mono;
+        wake();
+      })) {
   wake();
 }
 
@@ -60,13 +61,13 @@ void SnapshotDriver::wake() {
 }
 
 Status SnapshotDriver::take(const std::string& project, SnapshotKind kind, SnapshotSink sink) {
-  const auto setting = snapshot_setting(cluster_);
+  const auto setting = snapshot_setting(cluster_, second_);
   if (!setting) return fail(setting.error());
   const SnapshotLog log = snapshot_log(cluster_, *setting, read_now().wall);
   if (log.control().state == SnapshotControl::State::kUnconfirmed)
     return fail(ErrorCode::kConflict,
-                "this cluster is new to the repository. Restore what you need, and then run `kith "
-                "snapshot resume`");
+                "this cluster is new to the repository. Restore what you need, and then run `" +
+                    snapshot_command("resume", second_) + "`");
   if (!log.projects().contains(project))
     return fail(
         ErrorCode::kNotFound,
@@ -94,11 +95,13 @@ void SnapshotDriver::start(const SnapshotSetting& setting, SnapshotRun run, Snap
 
 void SnapshotDriver::tick() {
   const Now now = read_now();
-  const auto setting = snapshot_setting(cluster_);
+  const auto setting = snapshot_setting(cluster_, second_);
   if (!setting) {
     cancel_unwanted({}, false);
-    if (parts_.anything_left()) timer_.start(kClockPoll);
-    if (std::exchange(tidy_at_, kNever) != kNever || parts_.anything_left()) tidy({});
+    // The first repository's driver tidies up after both.
+    const bool left = !second_ && parts_.anything_left();
+    if (left) timer_.start(kClockPoll);
+    if (std::exchange(tidy_at_, kNever) != kNever || left) tidy({});
     return;
   }
   const SnapshotLog log = snapshot_log(cluster_, *setting, now.wall);
@@ -154,6 +157,16 @@ bool SnapshotDriver::lets_it_start_up(const std::string& project, Instant now) {
   return false;
 }
 
+/// So that a project does not have two checkpoints and uploads at once, unless the first takes
+/// long.
+bool SnapshotDriver::waits_for_first(const std::string& project, WallTime now) const {
+  const auto first = second_ ? snapshot_setting(cluster_) : fail("");
+  if (!first) return false;
+  const SnapshotLog log = snapshot_log(cluster_, *first, now);
+  const std::chrono::milliseconds due_for(now.ms - log.next(project).ms);
+  return log.record(project).setback.count == 0 && due_for.count() >= 0 && due_for < kLongestTurn;
+}
+
 void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log,
                                     Now now) {
   if (takers_.size() >= kMaxScheduledTakers ||
@@ -168,8 +181,8 @@ void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const Snapsh
     const std::string& project = one.second;
     const auto same = [&](const auto& taker) { return taker->run().project == project; };
     if (std::ranges::none_of(takers_, same) &&
-        snapshot_plan(cluster_, project, setting.repository).actor == cluster_.self() &&
-        !lets_it_start_up(project, now.mono) &&
+        snapshot_plan(cluster_, project).actor == cluster_.self() &&
+        !waits_for_first(project, now.wall) && !lets_it_start_up(project, now.mono) &&
         may_begin(std::string(kProjectActionPrefix) + project, log.record(project).sequence,
                   now.mono))
       return start(setting, {project, log.control().series, {}, SnapshotKind::kScheduled},
@@ -226,12 +239,14 @@ void SnapshotDriver::begin_verification(const SnapshotSetting& setting, const Sn
 
 void SnapshotDriver::tidy(const std::map<std::string, WallTime>& projects) {
   if (!may_snapshot(cluster_, {})) return;  // it removes services, and creates them again
-  if (!cluster_.engine_socket().empty()) parts_.tidy();
+  // The second has nothing to tidy until this host has uploaded something.
+  if (!cluster_.engine_socket().empty() && (!second_ || parts_.anything_left())) parts_.tidy();
   for (const std::string_view prefix : {kProjectActionPrefix, kVerifyActionPrefix})
-    for (const ActionRecord& record : cluster_.actions(prefix))
+    for (const ActionRecord& record : snapshot_actions(cluster_, second_, prefix))
       if (record.host == cluster_.self() && !projects.contains(record.name.substr(prefix.size()))) {
         attempts_.erase(record.name);
-        cluster_.remove_action(record.name, record.host, [](const Status&) {});
+        cluster_.remove_action(snapshot_action(second_, record.name), record.host,
+                               [](const Status&) {});
       }
 }
 

@@ -7,16 +7,15 @@ namespace kith {
 
 class WeeklyVerification;
 
-/// Begins what is due on this host. Without a setting it has no timer.
+/// Begins what is due on this host for one repository. Without a setting it has no timer.
 class SnapshotDriver {
  public:
   static constexpr size_t kMaxTakers = 16;
 
-  SnapshotDriver(Loop& loop, Cluster& cluster);
+  SnapshotDriver(Loop& loop, Cluster& cluster, LocalParts& parts, bool second);
 
   /// For a user. The snapshot goes on if they stop listening.
   [[nodiscard]] Status take(const std::string& project, SnapshotKind kind, SnapshotSink sink);
-  [[nodiscard]] LocalParts& parts() { return parts_; }
   void wake();
 
  private:
@@ -24,6 +23,7 @@ class SnapshotDriver {
   void cancel_unwanted(const std::string& repository_id, bool active);
   void begin_snapshot(const SnapshotSetting& setting, const SnapshotLog& log, Now now);
   [[nodiscard]] bool lets_it_start_up(const std::string& project, Instant now);
+  [[nodiscard]] bool waits_for_first(const std::string& project, WallTime now) const;
   void unlock(const Repository& repository);
   void begin_upkeep(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
   void begin_verification(const SnapshotSetting& setting, const SnapshotLog& log, Instant now);
@@ -34,7 +34,8 @@ class SnapshotDriver {
 
   Loop& loop_;
   Cluster& cluster_;
-  LocalParts parts_;
+  LocalParts& parts_;
+  bool second_;
   std::list<std::unique_ptr<SnapshotTaker>> takers_;
   std::unique_ptr<RepositoryUpkeep> upkeep_;
   std::shared_ptr<WeeklyVerification> verification_;

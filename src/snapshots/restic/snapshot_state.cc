@@ -30,19 +30,43 @@ std::map<NodeId, std::string> reachable_incompatible_hosts(const Cluster& cluste
 
 }  // namespace
 
-std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster) {
+std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster, bool second) {
   std::map<uint64_t, DataEntry> out;
   for (const DataEntry& secret : cluster.data(DataKind::kSecret))
-    if (const auto number = snapshot_secret_number(secret.doc->name)) out[*number] = secret;
+    if (const auto number = snapshot_secret_number(secret.doc->name, second)) out[*number] = secret;
   return out;
 }
 
-Result<SnapshotSetting> snapshot_setting(const Cluster& cluster) {
-  const auto secrets = snapshot_secrets(cluster);
+Result<SnapshotSetting> snapshot_setting(const Cluster& cluster, bool second) {
+  const auto secrets = snapshot_secrets(cluster, second);
   if (secrets.empty())
-    return fail(ErrorCode::kNotFound,
-                "snapshots are not set up. Run `kith snapshot setup --env-file FILE`");
-  return snapshot_setting_in(*secrets.rbegin()->second.doc);
+    return fail(ErrorCode::kNotFound, (second ? "there is no second repository. Run `"
+                                              : "snapshots are not set up. Run `") +
+                                          snapshot_command("setup", second) + " --env-file FILE`");
+  auto setting = snapshot_setting_in(*secrets.rbegin()->second.doc);
+  if (setting && second)
+    if (const auto first = snapshot_setting(cluster))
+      setting->repository.image = first->repository.image;
+  return setting;
+}
+
+std::vector<SnapshotSetting> snapshot_settings(const Cluster& cluster) {
+  std::vector<SnapshotSetting> out;
+  for (const bool second : {false, true})
+    if (auto setting = snapshot_setting(cluster, second)) out.push_back(std::move(*setting));
+  return out;
+}
+
+std::string snapshot_action(bool second, std::string_view name) {
+  return std::string(second ? kSecondActions : "").append(name);
+}
+
+std::vector<ActionRecord> snapshot_actions(const Cluster& cluster, bool second,
+                                           std::string_view prefix) {
+  std::vector<ActionRecord> records = cluster.actions(snapshot_action(second, prefix));
+  if (second)
+    for (ActionRecord& record : records) record.name.erase(0, kSecondActions.size());
+  return records;
 }
 
 SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting, WallTime now) {
@@ -61,12 +85,13 @@ SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting,
   auto schedule = Schedule::parse(setting.at, setting.timezone, host_time_zone);
   if (!schedule) schedule = Schedule::parse(setting.at, {}, {});
   if (!schedule) schedule = Schedule::parse(SnapshotSetting{}.at, {}, {});
-  return {cluster.actions(kSnapshotActions),
+  return {snapshot_actions(cluster, setting.repository.second, kSnapshotActions),
           setting.repository_id,
           *schedule,
           std::move(projects),
           now,
-          std::move(units)};
+          std::move(units),
+          setting.repository.second};
 }
 
 std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::string& project) {
@@ -79,14 +104,17 @@ std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::s
 }
 
 SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
-                           const Repository& repository, std::vector<FoundVolume> found) {
+                           std::vector<FoundVolume> found) {
   if (const Status free = may_snapshot(cluster, project); !free)
     return {.obstacle = free.error().message};
   const std::vector<ServiceEntry> services = snapshot_services(cluster, project);
   if (services.empty() && project != kClusterProject) return {.obstacle = "it has been removed"};
   const FailoverInput input = cluster.storage()->placement();
-  SnapshotView view{input.storage,   input.plan,       quorum_of(input.view.nodes), project, {},
-                    cluster.tasks(), std::move(found), repository.folder()};
+  SnapshotView view{input.storage,   input.plan,      quorum_of(input.view.nodes), project, {},
+                    cluster.tasks(), std::move(found)};
+  for (const SnapshotSetting& setting : snapshot_settings(cluster))
+    if (std::string folder = setting.repository.folder(); !folder.empty())
+      view.repository_folders.push_back(std::move(folder));
   for (const ServiceEntry& service : services) view.services.push_back(&service.doc);
   return plan_snapshot(view);
 }
@@ -122,8 +150,8 @@ bool awaits_health_check(const Cluster& cluster, const std::string& project) {
   return false;
 }
 
-SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {
-  const auto setting = snapshot_setting(cluster);
+SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now, bool second) {
+  const auto setting = snapshot_setting(cluster, second);
   if (!setting) return {};
   const SnapshotLog log = snapshot_log(cluster, *setting, now);
   SnapshotStatus out{std::string(to_string(log.control().state))};
@@ -139,21 +167,25 @@ SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now) {
 }
 
 std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now) {
-  const auto setting = snapshot_setting(cluster);
-  if (setting) return snapshot_log(cluster, *setting, now).symptoms();
-  if (setting.error().code == ErrorCode::kNotFound) return {};
-  return {{"snapshots_paused", "",
-           "No snapshots are taken, because their setting is unreadable. Run `kith snapshot setup "
-           "--env-file FILE`",
-           setting.error().message}};
+  std::vector<Symptom> out;
+  for (const bool second : {false, true})
+    if (const auto setting = snapshot_setting(cluster, second))
+      std::ranges::move(snapshot_log(cluster, *setting, now).symptoms(), std::back_inserter(out));
+    else if (setting.error().code != ErrorCode::kNotFound)
+      out.push_back({second ? "snapshots_paused_second" : "snapshots_paused", "",
+                     "No snapshots are taken, because their setting is unreadable. Run `" +
+                         snapshot_command("setup", second) + " --env-file FILE`",
+                     setting.error().message});
+  return out;
 }
 
-void record_damage(Cluster& cluster, const std::string& project, const Damage& found,
+void record_damage(Cluster& cluster, const RestoreRecord& source, const Damage& found,
                    std::function<void()> done) {
   const SnapshotLog log =
-      snapshot_log(cluster, snapshot_setting(cluster).value_or(SnapshotSetting{}), read_now().wall);
-  cluster.write_action(std::string(kVerifyActionPrefix) + project,
-                       to_json(log.damaged(project, found)),
+      snapshot_log(cluster, snapshot_setting(cluster, source.second).value_or(SnapshotSetting{}),
+                   read_now().wall);
+  cluster.write_action(snapshot_action(source.second, kVerifyActionPrefix) + source.project,
+                       to_json(log.damaged(source.project, found)),
                        [done = std::move(done)](const Status&) { done(); });
 }
 
@@ -167,7 +199,7 @@ std::vector<NodeEntry> compatible_docker_hosts(const Cluster& cluster) {
 void postpone_expiry(Cluster& cluster, const SnapshotSetting& setting,
                      const std::function<void(const Status&)>& done) {
   const auto hosts = reachable_incompatible_hosts(cluster);
-  if (hosts.empty()) return done({});
+  if (hosts.empty() || setting.repository.second) return done({});
   const auto record =
       snapshot_log(cluster, setting, read_now().wall).postponed(hosts.begin()->second);
   record ? cluster.write_action(kUpkeepAction, to_json(*record), done) : done({});
@@ -177,7 +209,7 @@ std::set<std::string> snapshots_to_repeat(Cluster& cluster, const SnapshotSettin
                                           const SnapshotLog& log) {
   std::set<std::string> out;
   const auto hosts = reachable_incompatible_hosts(cluster);
-  if (hosts.empty()) return out;
+  if (hosts.empty() || setting.repository.second) return out;
   for (const ActionRecord& record : cluster.actions(kProjectActionPrefix)) {
     if (!hosts.contains(record.host)) continue;
     const std::string project = record.name.substr(kProjectActionPrefix.size());
@@ -185,7 +217,7 @@ std::set<std::string> snapshots_to_repeat(Cluster& cluster, const SnapshotSettin
     // After a failure, the next attempt has its own time.
     if (!last.good.id.empty() && good_snapshot_id(record) == last.good.id &&
         last.setback.count == 0 && log.projects().contains(project) &&
-        snapshot_plan(cluster, project, setting.repository).actor == cluster.self())
+        snapshot_plan(cluster, project).actor == cluster.self())
       out.insert(project);
   }
   return out;

@@ -16,11 +16,19 @@
 
 namespace kith {
 
-/// kNotFound, with the command: snapshots are not set up.
-[[nodiscard]] Result<SnapshotSetting> snapshot_setting(const Cluster& cluster);
+/// kNotFound, with the command: it is not set up. Both repositories use the first one's image.
+[[nodiscard]] Result<SnapshotSetting> snapshot_setting(const Cluster& cluster, bool second = false);
+/// Those that are set up and readable, the first one first.
+[[nodiscard]] std::vector<SnapshotSetting> snapshot_settings(const Cluster& cluster);
+
+/// The full name of one of a repository's records.
+[[nodiscard]] std::string snapshot_action(bool second, std::string_view name);
+/// A repository's records that begin with `prefix`, named as the first repository's are.
+[[nodiscard]] std::vector<ActionRecord> snapshot_actions(const Cluster& cluster, bool second,
+                                                         std::string_view prefix);
 
 /// The secrets that hold a setting, by their numbers.
-[[nodiscard]] std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster);
+[[nodiscard]] std::map<uint64_t, DataEntry> snapshot_secrets(const Cluster& cluster, bool second);
 [[nodiscard]] SnapshotLog snapshot_log(const Cluster& cluster, const SnapshotSetting& setting,
                                        WallTime now);
 /// Of a stack or kClusterProject, without those of `kith run`.
@@ -28,7 +36,6 @@ namespace kith {
                                                           const std::string& project);
 /// The cluster must have storage.
 [[nodiscard]] SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
-                                         const Repository& repository,
                                          std::vector<FoundVolume> found = {});
 
 /// As Snapshot::failing, now. A project that is stopped counts as it was before the stop.
@@ -51,13 +58,14 @@ struct SnapshotStatus {
   /// Without those whose services all have io.kith.snapshot=off.
   std::map<std::string, ProjectSnapshots> projects = {};
 };
-[[nodiscard]] SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now);
+[[nodiscard]] SnapshotStatus snapshot_status(const Cluster& cluster, WallTime now,
+                                             bool second = false);
 
 /// docs/reference/status.md lists their codes.
 [[nodiscard]] std::vector<Symptom> snapshot_symptoms(const Cluster& cluster, WallTime now);
 
 /// Raises the project's fault. `done` comes once that is stored, or cannot be.
-void record_damage(Cluster& cluster, const std::string& project, const Damage& found,
+void record_damage(Cluster& cluster, const RestoreRecord& source, const Damage& found,
                    std::function<void()> done);
 
 /// `docker_hosts` without the incompatible ones, which no request reaches.

@@ -78,7 +78,7 @@ void SnapshotTaker::begin() {
   // The owner's own operation is no fault to record.
   if (const Status free = may_snapshot(cluster_, run_.project); !free)
     return cancel(free.error().message);
-  plan_ = snapshot_plan(cluster_, run_.project, setting_.repository, found_);
+  plan_ = snapshot_plan(cluster_, run_.project, found_);
   if (!plan_.obstacle.empty()) return finish({SnapshotNews::State::kFailed, plan_.obstacle});
   run_.token = random_token();
   run_.at = read_now().wall;
@@ -180,8 +180,9 @@ void SnapshotTaker::finish(SnapshotNews news) {
                        {news.costly ? ErrorCode::kRefused : ErrorCode::kFailed, news.error},
                        plan_.down);
   // Without its record a snapshot is as good, but it stays due.
-  cluster_.write_action(std::string(kProjectActionPrefix) + run_.project, to_json(record),
-                        guard_([this, news = std::move(news)](const Status&) { tell(news); }));
+  cluster_.write_action(
+      snapshot_action(setting_.repository.second, kProjectActionPrefix) + run_.project,
+      to_json(record), guard_([this, news = std::move(news)](const Status&) { tell(news); }));
 }
 
 }  // namespace kith
