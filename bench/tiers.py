@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-LAST_RELEASE = "c34e7ce1"
+LAST_RELEASE = "2b228d04"
 
 
 def busy_seconds() -> float:

@@ -20,6 +20,7 @@ from packages import output, sources
 
 DIST = ROOT / "dist"
 UNIT_TESTS = ("tests/gossip/test_gossip", "tests/state/test_state", "tests/placement/test_placement", "tests/schedules/test_schedules")
+DEBIAN_DOCS = ("copyright", "changelog", "NEWS")  # only the .deb has these
 MACHINES = {"x86-64": "X86-64", "arm64": "AArch64", "armv7": "ARM"}  # as readelf names them
 # What the build needs of a system besides the packages that `./run` installs.
 BASE_SYSTEM = ("base-files", "dash", "coreutils", "sed", "util-linux", "git")
@@ -56,7 +57,7 @@ def check_meson_install(target: Target, package: Path) -> None:
                             "packaging/kith-wireguard.service"])
     with tempfile.TemporaryDirectory() as root:
         output("meson", "install", "-C", folder, "--no-rebuild", "--destdir", root)
-        assert files_in(Path(root)) == files_in(package) - {"usr/share/doc/kith/copyright"}, files_in(Path(root))
+        assert files_in(Path(root)) == files_in(package) - {f"usr/share/doc/kith/{name}" for name in DEBIAN_DOCS}, files_in(Path(root))
         unit = "usr/lib/systemd/system/kith.service"
         assert Path(root, unit).read_text() == (package / unit).read_text()
         assert output(f"{root}/usr/bin/kith", "version") == output(package / "usr/bin/kith", "version")
@@ -84,6 +85,8 @@ def check_files() -> None:
             assert f" {MACHINES[target.name]}\n" in headers and "INTERP" not in headers and "NEEDED" not in headers, headers
             assert f"(commit {commit}" in output(*target.emulator, unpacked / "kith", "version")
             assert (unpacked / "kith.1").read_text() == (ROOT / "docs/kith.1").read_text()
+            changes = output("dpkg-parsechangelog", "-l", package / "usr/share/doc/kith/changelog.gz", "-S", "Version")
+            assert changes == output("dpkg-deb", "-f", deb, "Version"), changes
             notices = (unpacked / "NOTICES").read_text()
             assert all(name in notices for name in ("libsodium", "preact (from npm)", "GNU LESSER GENERAL PUBLIC LICENSE"))
             if target.native:

@@ -1,6 +1,7 @@
 """Packs a built kith as a tarball and as a .deb."""
 
 import dataclasses
+import email.utils
 import os
 import re
 import subprocess
@@ -37,6 +38,12 @@ Description: cluster of Docker hosts with no manager
  kith joins a few Docker hosts into one cluster, and restarts the services of a
  failed host on the others. Run "kith install" to start a cluster, or
  "kith install --join -" to join one.
+"""
+CHANGELOG = """kith ({version}) stable; urgency=medium
+
+  * Release {version}. NEWS.gz lists the changes and the steps of an upgrade.
+
+ -- The kith project <root@localhost>  {date}
 """
 
 
@@ -126,6 +133,9 @@ def deb(program: Program, into: Path) -> Path:
         for example in EXAMPLES:
             put(share / "doc/kith" / example, (ROOT / "config" / example).read_text())
         put(share / "doc/kith/copyright", notices(program))
+        put(share / "doc/kith/changelog", CHANGELOG.format(version=program.version, date=email.utils.formatdate(int(commit_time()))))
+        put(share / "doc/kith/NEWS", (ROOT / "CHANGELOG.md").read_text())
+        output("gzip", "-9n", share / "doc/kith/changelog", share / "doc/kith/NEWS")
         size = sum(file.stat().st_size for file in root.rglob("*") if file.is_file()) // 1024
         put(root / "DEBIAN/control", CONTROL.format(version=program.version, architecture=program.target.debian, size=size,
                                                     sources=", ".join(sorted(sources(program.target).values()))))

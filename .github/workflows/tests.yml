@@ -42,8 +42,9 @@ jobs:
           key: ${{ github.job }}-${{ strategy.job-index }}-${{ github.sha }}
           restore-keys: ${{ github.job }}-${{ strategy.job-index }}-
       - run: ./run test
+        timeout-minutes: 110 # before the job's limit, so that the logs are kept
       - &logs
-        if: failure()
+        if: failure() || cancelled()
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ github.job }}-${{ strategy.job-index }}
@@ -64,6 +65,7 @@ jobs:
       - *micromamba
       - *cache
       - run: ./run test --full --part ${{ matrix.part }}
+        timeout-minutes: 170
       - *logs
 
   release:
@@ -78,6 +80,7 @@ jobs:
       - *checkout
       - *micromamba
       - run: ./run release --check
+        timeout-minutes: 345
       - uses: softprops/action-gh-release@v2
         with:
           draft: true
