@@ -177,7 +177,8 @@ bool HostLoss::displace(const NodeId& lost, const StoragePlan& plan, std::vector
     if (const auto at = positions_.find(seat.slot.service);
         at != positions_.end() && view_.services[at->second].id == seat.service_id &&
         input_.assignment.find(seat.slot) != nullptr)
-      by_host[seat.node].push_back({seat.slot, &view_.services[at->second], seat.created});
+      by_host[seat.node].emplace_back(seat.slot, view_.services[at->second], seat.generation,
+                                      seat.created);
   std::map<SlotKey, std::pair<NodeId, std::string>> stopped;
   for (auto& [host, occupants] : by_host)
     if (const auto node = find_node(view_, host))
@@ -284,8 +285,11 @@ std::string ServiceForecast::sentence() const {
   if (!reason) return {};
   const std::string text = reason.text();
   return "If " + host + " fails, " +
-         (slot.node.none() ? Subject::of(slot).text() : "its task there") + " " + text +
-         (text.ends_with('.') ? "" : ".") + (displacement.empty() ? "" : " " + displacement);
+         (slot.node.none()                        ? Subject::of(slot).text()
+          : reason.code == ReasonCode::kDisplaced ? "its task"
+                                                  : "its task there") +
+         " " + text + (text.ends_with('.') ? "" : ".") +
+         (displacement.empty() ? "" : " " + displacement);
 }
 
 Forecasts forecast_services(const FailoverInput& input) {

@@ -316,9 +316,19 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
     if (stopped >= since - kStopsFirstMs && stopped <= since + kLongestLeaseMs + kToSeeMs)
       return while_down(last);
   }
+  // Its room has gone to something that an incident had stopped.
+  const auto has_displaced_it = [&](const Account& one) {
+    return one.host != host && std::ranges::any_of(one.outages, [&](const auto& outage) {
+             return outage.first != key && outage.second.began <= stopped &&
+                    !has_ended_before(outage.second, stopped);
+           });
+  };
+  if (const auto account = std::find_if(own_.rbegin(), own_.rend(), has_displaced_it);
+      workload.displaced && account != own_.rend())
+    return &*account;
   // A move that is undone, or a drain that finds no other host, never has a task that names it.
   const bool drained = sight.hosts.at(host).drained;
-  std::optional<Cause> cause = workload.stopping;
+  std::optional<Cause> cause = workload.displaced ? Cause::kMove : workload.stopping;
   if (!cause && sight.hosts.at(host).name == workload.moved.from)
     cause = cause_of(workload.moved.cause);
   Action action = cause == Cause::kMove ? workload.action : Action::kNone;

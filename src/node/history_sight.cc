@@ -12,6 +12,7 @@
 #include "node/store/voter_presence.h"
 #include "node/store/work.h"
 #include "placement/constraint.h"
+#include "placement/priority.h"
 #include "projects/hosts/unit_history.h"
 #include "projects/operations/overlap.h"
 #include "snapshots/definitions.h"
@@ -423,6 +424,10 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
   if (last != nullptr && last->state == TaskState::kComplete && running.empty() &&
       spec.restart.condition != RestartCondition::kAny)
     return;
+  if (const auto host = last != nullptr && !present(*last) ? find_node(in_.work.view(), last->node)
+                                                           : std::nullopt)
+    whole.displaced =
+        !outranked_on(*host, service, last->slot, in_.work.view(), in_.work.assignment()).empty();
   if (stopping != nullptr)
     whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   const auto add = [&](const std::string& key, const std::string& member,

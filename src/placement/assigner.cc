@@ -390,7 +390,8 @@ bool Assigner::place_with_volumes(Placing& placing, SlotTarget& target) {
   const bool idle = bar == Bar::kDrained || bar == Bar::kPaused;
   // A displaced task may have written to them as it stopped.
   const bool displaced = bar == Bar::kNone && !target.move &&
-                         !outranked_on(*node, placing.doc, target.slot, view_, out).empty();
+                         !has_room(placing, *node, target.slot) &&
+                         Priorities(view_.services).in_use();
   if (view_.nodes[*node].expected || displaced || (idle && !target.move && spec.replicas == 1)) {
     target.waiting = Waiting::kHomeAway;
     target.waits_for = kept->second;

@@ -26,7 +26,19 @@ bool competes(const Demand& holder, const Demand& wanted, Lack lack) {
   return false;
 }
 
+Demand demand_of(const ServiceDoc& doc, Generation generation) {
+  if (generation != doc.generation)
+    if (const auto previous = parse_service_spec(doc.previous_json)) return Demand(*previous);
+  return Demand(doc.spec);
+}
+
 }  // namespace
+
+Occupant::Occupant(SlotKey its_slot, const ServiceDoc& doc, Generation generation, WallTime created)
+    : slot(std::move(its_slot)),
+      service(&doc),
+      demand(demand_of(doc, generation)),
+      since(created) {}
 
 Priorities::Priorities(const std::vector<ServiceDoc>& services) {
   if (std::ranges::all_of(services, [](const ServiceDoc& doc) { return doc.spec.priority == 0; }))
@@ -64,21 +76,22 @@ std::map<SlotKey, std::string> displaced_on(const NodeView& node, std::vector<Oc
   NodeUse use;
   for (const Occupant& one : occupants) {
     if (!seen.insert(one.slot).second) continue;
-    const Demand demand(one.service->spec);
-    const Lack lack =
-        is_displaceable(one.service->spec) ? lacks(node, use, demand, one.slot) : Lack::kNothing;
-    const Occupant* rival = nullptr;
-    if (lack != Lack::kNothing)
+    if (const Lack lack = lacks(node, use, one.demand, one.slot);
+        lack != Lack::kNothing && is_displaceable(one.service->spec)) {
+      const Occupant* rival = nullptr;
+      NodeUse equals;
       for (const Occupant* other : staying)
-        if (priorities.of(other->slot.service) > priorities.of(one.slot.service) &&
-            competes(Demand(other->service->spec), demand, lack) &&
-            (rival == nullptr || rival->since < other->since))
+        if (priorities.of(other->slot.service) <= priorities.of(one.slot.service))
+          charge(equals, other->demand, other->slot);
+        else if (competes(other->demand, one.demand, lack) &&
+                 (rival == nullptr || rival->since < other->since))
           rival = other;
-    if (rival != nullptr) {
-      out.emplace(one.slot, rival->slot.service);
-      continue;
+      if (rival != nullptr && lacks(node, equals, one.demand, one.slot) == Lack::kNothing) {
+        out.emplace(one.slot, rival->slot.service);
+        continue;
+      }
     }
-    charge(use, demand, one.slot);
+    charge(use, one.demand, one.slot);
     staying.push_back(&one);
   }
   return out;

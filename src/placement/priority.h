@@ -32,14 +32,18 @@ class Priorities {
 
 /// A slot with a task on some host.
 struct Occupant {
+  /// A task that an update has yet to replace reserves what its own generation does.
+  Occupant(SlotKey its_slot, const ServiceDoc& doc, Generation generation, WallTime created);
+
   SlotKey slot;
-  const ServiceDoc* service = nullptr;
+  const ServiceDoc* service;
+  Demand demand;
   WallTime since;
 };
 
 /// The occupants that have to stop because the node lacks room, each with a more important service
-/// that needs it. The least important go first, and among equals the latest to arrive. A slot that
-/// is listed twice counts once.
+/// that needs it. The least important go first, and among equals the latest to arrive. One that
+/// would not fit beside its equals either stays. A slot that is listed twice counts once.
 [[nodiscard]] std::map<SlotKey, std::string> displaced_on(const NodeView& node,
                                                           std::vector<Occupant> occupants,
                                                           const Priorities& priorities);

@@ -267,7 +267,7 @@ void read_own_labels(const Value& labels, ServiceSpec& spec) {
                        {{{"auto", true}, {"manual", false}}});
   if (labels.json()->contains(kPriorityLabel) && labels[kPriorityLabel].read(text)) {
     const char* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data() + text.starts_with('+'), end, spec.priority);
+    const auto read = std::from_chars(text.data(), end, spec.priority);
     if (read.ec != std::errc{} || read.ptr != end || spec.priority > kMaxPriority ||
         spec.priority < -kMaxPriority)
       labels[kPriorityLabel].refuse(

@@ -33,7 +33,7 @@ void add(PlacementView& view, const ServiceDoc& doc) {
 std::string displaced(const std::vector<ServiceDoc>& services) {
   std::vector<Occupant> occupants;
   for (const ServiceDoc& doc : services)
-    occupants.push_back({{doc.name, 1, {}}, &doc, WallTime{std::ssize(occupants)}});
+    occupants.emplace_back(SlotKey{doc.name, 1, {}}, doc, 1, WallTime{std::ssize(occupants)});
   std::string out;
   for (const auto& [slot, rival] : displaced_on(node(1), occupants, Priorities(services)))
     out += (out.empty() ? "" : " ") + slot.text() + ">" + rival;
@@ -53,6 +53,16 @@ TEST_CASE("priority: the least important tasks stop, and no more than needed") {
 
 TEST_CASE("priority: equals never displace each other, and nothing stops for what needs no room") {
   CHECK(displaced({ranked("a", 1, 6), ranked("b", 1, 6), ranked("tiny", 9, 0)}).empty());
+  CHECK(displaced({ranked("a", 1, 6), ranked("b", 1, 6), ranked("small", 9, 1)}).empty());
+}
+
+TEST_CASE("priority: an update stops nothing while the old task runs") {
+  ServiceDoc db = ranked("db", 5, 8);
+  CHECK(displaced({ranked("a", 0, 4), db}) == "a.1>db");
+  db.generation = 2;
+  db.previous_json = R"({"Name": "db", "TaskTemplate": {"ContainerSpec": {"Image": "db"},
+                         "Resources": {"Reservations": {"MemoryBytes": 1073741824}}}})";
+  CHECK(displaced({ranked("a", 0, 4), db}).empty());
 }
 
 TEST_CASE("priority: a job runs to its end") {

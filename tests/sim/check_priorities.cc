@@ -32,6 +32,8 @@ class PriorityChecker final : public Checker {
     const ServiceSpec* own = spec_in(node, event.name.substr(0, event.name.find('.')));
     if (rival != nullptr && own != nullptr)
       expect(world, "displacements", rival->priority > own->priority, [&] { return event.text; });
+    // Room that a late move frees may go to two slots at once, of which one never starts.
+    if (!world.host(host).engine().containers().contains(event.id)) return;
     expect(world, "displacements end",
            world.settled_since() == kNever || world.now() - world.settled_since() <= kSettle,
            [&] { return "long after the last fault, " + event.text; });

@@ -15,17 +15,19 @@ const NodeView* PriorityController::rationed_node() const {
   return self == ctx_.work.nodes().end() ? nullptr : &*self;
 }
 
-std::vector<Occupant> PriorityController::occupants(bool stopping_too) const {
+std::vector<Occupant> PriorityController::occupants(Tasks which) const {
   std::vector<Occupant> out;
   tasks_.each_task([&](const TaskRecord& task) {
     const auto service = ctx_.catalog.services().find(task.slot.service);
     if (service == ctx_.catalog.services().end() || service->second->id != task.service_id ||
-        !takes_room(service->second->spec))
+        (task.generation == service->second->generation && !takes_room(service->second->spec)))
       return;
     // One that was scaled away is about to stop.
-    const bool stays = present(task) && wants(*service->second, task.slot);
-    if (stays || (stopping_too && task.state <= TaskState::kRunning))
-      out.push_back({task.slot, service->second.get(), task.created});
+    const bool counts =
+        which == Tasks::kStaying
+            ? present(task) && wants(*service->second, task.slot)
+            : task.state == TaskState::kStarting || task.state == TaskState::kRunning;
+    if (counts) out.emplace_back(task.slot, *service->second, task.generation, task.created);
   });
   return out;
 }
@@ -34,7 +36,7 @@ void PriorityController::amend(Situation& situation) const {
   const NodeView* node = rationed_node();
   if (node == nullptr) return;
   const Priorities priorities(ctx_.work.view().services);
-  const std::vector<Occupant> here = occupants(false);
+  const std::vector<Occupant> here = occupants(Tasks::kStaying);
   for (const auto& [slot, rival] : displaced_on(*node, here, priorities)) {
     SlotFacts& facts = situation.slots[slot];
     facts.evicted = true;
@@ -47,7 +49,7 @@ void PriorityController::amend(Situation& situation) const {
         std::ranges::count(here, slot, &Occupant::slot) != 0)
       continue;
     std::vector<Occupant> with_it = here;
-    with_it.push_back({slot, service->second.get(), WallTime{INT64_MAX}});
+    with_it.emplace_back(slot, *service->second, service->second->generation, WallTime{INT64_MAX});
     const auto displaced = displaced_on(*node, std::move(with_it), priorities);
     facts.unstartable = facts.unstartable || displaced.contains(slot);
     facts.displaces = !displaced.empty();
@@ -57,10 +59,19 @@ void PriorityController::amend(Situation& situation) const {
 Result<Reason> PriorityController::hold_start(StartTask& start) {
   const NodeView* node = rationed_node();
   if (node == nullptr) return Reason{};
-  const std::vector<Occupant> all = occupants(true);
+  const std::vector<Occupant> started = occupants(Tasks::kStarted);
+  std::vector<Occupant> all = occupants(Tasks::kStaying);
+  if (std::ranges::count(all, start.slot, &Occupant::slot) == 0) return Reason{};
+  // Another start that is held takes no room yet.
+  NodeUse use;
+  for (const Occupant& one : started) charge(use, one.demand, one.slot);
+  std::erase_if(all, [&](const Occupant& one) {
+    return one.slot != start.slot && (std::ranges::count(started, one.slot, &Occupant::slot) != 0 ||
+                                      lacks(*node, use, one.demand, one.slot) != Lack::kNothing);
+  });
+  all.insert(all.end(), started.begin(), started.end());
   const auto in_the_way = displaced_on(*node, all, Priorities(ctx_.work.view().services));
-  if (in_the_way.empty() || std::ranges::count(all, start.slot, &Occupant::slot) == 0)
-    return Reason{};
+  if (in_the_way.empty()) return Reason{};
   const auto& [slot, rival] = *in_the_way.begin();
   return Reason{ReasonCode::kAwaitingRoom,
                 start.slot,

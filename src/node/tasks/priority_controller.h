@@ -23,8 +23,12 @@ class PriorityController final : public Controller {
  private:
   /// Null unless a service has a priority.
   [[nodiscard]] const NodeView* rationed_node() const;
-  /// This host's tasks that take room. `stopping_too`: also those that have yet to end.
-  [[nodiscard]] std::vector<Occupant> occupants(bool stopping_too) const;
+  enum class Tasks : uint8_t {
+    kStaying,  ///< meant to run, whether or not they do yet
+    kStarted,  ///< with a container, also one that has been told to stop
+  };
+  /// This host's tasks that take room.
+  [[nodiscard]] std::vector<Occupant> occupants(Tasks which) const;
 
   Context& ctx_;
   const LocalTasks& tasks_;

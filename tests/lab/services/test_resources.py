@@ -90,12 +90,45 @@ def an_important_service_displaces_others_which_return_with_their_data(lab):
     for name in ("wiki", "cache"):
         wait_for(lambda: "no room beside proxy, which is more important" in second.kith_docker("service", "ps", "--no-trunc", name), 30,
                  f"{name} says why it waits", every=1)
+    wait_for(lambda: re.search(r"h3.*\bwiki\b", second.cli("history", "wiki"), re.S), 30, "the history has its outage", every=1)
 
     third.power_on()
     third.start_agent()
     wait_for(lambda: slots(lab, "wiki") == slots(lab, "cache") == {1: ["h1"]}, 240, "both return by themselves", every=1)
     assert (shell(first, "wiki", "cat /data/notes"), shell(first, "cache", "cat /data/notes")) == ("kept", "saved")
     assert slots(lab, "proxy") == {1: ["h3"]}
+
+
+@case(hosts=1, seconds=300)
+def only_a_task_that_really_starts_displaces_and_small_ones_do_not_wait_for_it(lab):
+    host = lab[0]
+    whole = host.engine.get("/info")["MemTotal"]
+
+    def memory(share):
+        return "--reserve-memory", str(int(whole * share))
+
+    create(host, "wiki", 1, "sh", "-c", "trap '' TERM; sleep 9999", options=(*memory(0.5), "--stop-grace-period", "40s"))
+    create(host, "dns", 1, options=(*memory(0.05), "--restart-delay", "1s"))
+    create(host, "db", 1, options=(*memory(0.2), "--stop-grace-period", "1s", "--label", "io.kith.priority=10"))
+    for name in ("wiki", "dns", "db"):
+        wait_each_once(lab, name, 1, 60)
+
+    def wiki_stays():
+        return [task["DesiredState"] for task in host.kith.get("/tasks") if task["ServiceID"] == wiki] == ["running"]
+
+    wiki = host.kith.get("/services/wiki")["ID"]
+    update = ("service", "update", "-d", "--no-resolve-image", *memory(0.8), "db", "--image")
+    host.kith_docker(*update, "127.0.0.1:5000/missing:1")
+    wait_for(lambda: "Rejected" in host.kith_docker("service", "ps", "db"), 60, "the update is rejected", every=1)
+    assert wiki_stays()
+
+    host.kith_docker(*update, lab.image)
+    wait_for(lambda: not wiki_stays(), 60, "wiki is told to stop")
+    crashed = containers(lab, "dns")
+    host.docker("kill", host.engine.containers("dns")[0]["Id"])
+    wait_for(lambda: slots(lab, "dns") and containers(lab, "dns") != crashed, 30, "dns restarts")
+    assert slots(lab, "wiki") and not slots(lab, "db")
+    wait_for(lambda: slots(lab, "db") and not slots(lab, "wiki"), 90, "db has the room")
 
 
 @case(hosts=3, engine="28", patient=True, seconds=300)
