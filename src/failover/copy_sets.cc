@@ -577,7 +577,7 @@ class CopyPlanner {
 
   /// `fresh`: one that may be promoted without a user.
   std::optional<uint32_t> newest_standby(bool fresh) const {
-    std::optional<std::tuple<uint64_t, uint64_t, ptrdiff_t, uint64_t, uint32_t>> best;
+    std::optional<std::tuple<uint64_t, uint64_t, ptrdiff_t, ptrdiff_t, uint64_t, uint32_t>> best;
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
       const NodeId& id = hosts_[host].id;
       // An incompatible host decides for itself. A primary of this version calls its copy stale.
@@ -596,8 +596,12 @@ class CopyPlanner {
       for (const StorageItem& item : set_.items)
         if (const PublishedCopy* one = record_on(hosts_[host], item))
           sequence += one->copy.lineage.sequence;
+      const auto follows = [&](const PartFate& part) {
+        return fresh && part.follows_to.contains(id);
+      };
       const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation,
-                                -times_passed_over(id), sequence, host);
+                                -times_passed_over(id), std::ranges::count_if(set_.fates, follows),
+                                sequence, host);
       best = std::max(best.value_or(standing), standing);
     }
     return best ? std::optional(std::get<uint32_t>(*best)) : std::nullopt;

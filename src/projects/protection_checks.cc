@@ -6,8 +6,10 @@
 
 #include "base/json.h"
 #include "base/listed.h"
+#include "failover/part_fates.h"
 #include "failover/unit_moves.h"
 #include "projects/device_check.h"
+#include "projects/hosts/unit_fates.h"
 #include "projects/hosts/unit_status.h"
 #include "state/daily_labels.h"
 
@@ -62,7 +64,13 @@ class ProjectChecker {
       check_hosts(unit, needs_of(unit), checks);
       std::vector<std::string> left;
       for (const PartFate& part : unit.set->fates)
-        if (runs_on_primary(part) && part.follows_to.empty()) left.push_back(part_name(part));
+        if (runs_on_primary(part) &&
+            (part.follows_to.empty() ||
+             std::ranges::any_of(unit.standbys, [&](const NodeEntry* standby) {
+               return !unfit_on(*unit.set->policy.unit, part, &copies_on(view_, standby->view.id))
+                           .empty();
+             })))
+          left.push_back(part_name(part));
       if (!left.empty())
         checks.of_hosts.push_back({{}, "a failover would leave " + listed(left) + " down"});
       const auto objection = std::ranges::find(checks.of_hosts, false, &Objection::passing);

@@ -17,6 +17,7 @@
 #include "copier/sqlite_file.h"
 #include "io/http.h"
 #include "io/loop.h"
+#include "projects/hosts/unit_request.h"
 #include "protected_host/gate_script.h"
 #include "state/host_paths.h"
 
@@ -98,6 +99,14 @@ Result<std::optional<StackProtection>> StackProtection::choose(const AgentClient
       return fail(version_mismatch(text_at(*status, "version")));
   }
   if (!flags.sync.empty()) setting.sync = flags.sync;
+  if (flags.copies == 3) {
+    const auto nodes = ask_list(agent, "/nodes");
+    if (!nodes) return fail(nodes.error());
+    const auto has_docker = [](const Json& node) {
+      return !text_at(field(node, {"Description", "Engine"}), "EngineVersion").empty();
+    };
+    if (std::ranges::count_if(*nodes, has_docker) < 3) return fail(kThreeCopiesNeed);
+  }
   if (flags.copies != 0) setting.copies = flags.copies;
   if (setting.address == "none") setting.address.clear();
   if (!setting.address.empty() && !Ipv4::parse(setting.address))

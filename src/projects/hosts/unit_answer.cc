@@ -229,14 +229,16 @@ class HostDescription {
     if (!out_.risks.empty() || out_.standbys.empty()) return "not ready yet";
     std::vector<std::string> staying;
     for (const PartFate& part : set_.fates)
-      if (runs_on_primary(part) && part.follows_to.empty())
+      if (runs_on_primary(part) && part.follows_to.size() < out_.standbys.size())
         staying.insert(staying.end(), part.projects.begin(), part.projects.end());
     return (out_.failover == "manual"
                 ? "manual. If " + out_.runs_on + " fails, run " +
                       move_command(out_.standbys.front())
                 : "automatic, from " + out_.runs_on + " to " + out_.standbys.front() +
                       (out_.standbys.size() > 1 ? " or " + out_.standbys[1] : "")) +
-           (staying.empty() ? "" : ". It would leave " + listed(staying) + " on " + out_.runs_on);
+           (staying.empty() ? ""
+                            : (out_.standbys.size() > 1 ? ". It may leave " : ". It would leave ") +
+                                  listed(staying) + " on " + out_.runs_on);
   }
 
   // --- The story ---------------------------------------------------------------------------------

@@ -197,6 +197,13 @@ Objections PartVerdict::risks() const {
                        part_.state == FateState::kFirstCopy;
       for (const Objections& more : {troubles(node), own ? risks_on(node) : Objections{}})
         out.insert(out.end(), more.begin(), more.end());
+    } else if (const std::string why = unfit_on(*host_.unit, part_, &copies_on(view_, node));
+               view_.reaches(node) && !why.empty()) {
+      // The other standby could run it, but this one may have the newer data.
+      out.push_back({unfit_code(*host_.unit, part_.projects, copies_on(view_, node)),
+                     "a failover to " + view_.name_of(node) + " would leave " + name_ + " on " +
+                         primary_ + ". " + why,
+                     false, view_.name_of(node)});
     }
   return out;
 }

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/listed.h"
 #include "failover/storage_groups.h"
+#include "projects/hosts/unit_fates.h"
 #include "state/host_facts.h"
 #include "state/host_paths.h"
 #include "state/parent_rest.h"
@@ -282,7 +283,8 @@ UnitPlan plan_unit(const HostUnit& unit, const UnitCandidates& added,
   if (plans.empty()) return UnitFitter(unit, {}, view, survey).fit(added);
   return std::ranges::min(plans, {}, [&](const UnitPlan& plan) {
     const auto& facts = survey.answers.at(plan.standby).host;
-    return std::tuple(!facts || !facts->gate_fault.empty(), plan.unit.behind.size(), plan.sd_card);
+    return std::tuple(!facts || !facts->gate_fault.empty(), plan.unit.behind.size(),
+                      copies_on(view, plan.standby).unfit.size(), plan.sd_card);
   });
 }
 

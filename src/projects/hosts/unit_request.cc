@@ -377,9 +377,7 @@ UnitDecision UnitProposal::decide(const ClusterView& view, const SurveyOutcome& 
   };
   if (std::cmp_less(std::ranges::count_if(view.nodes, has_docker), request_.copies) &&
       request_.copies == 3)
-    out.refusals.emplace_back(
-        "--copies 3 needs three hosts with Docker. A witness keeps no copy. Add one with `kith "
-        "invite`");
+    out.refusals.emplace_back(kThreeCopiesNeed);
   if (!request_.address.empty())
     out.setting.address = request_.address == "none" ? "" : request_.address;
   unit.accepted.clear();

@@ -9,6 +9,9 @@
 
 namespace kith {
 
+constexpr const char* kThreeCopiesNeed =
+    "--copies 3 needs three hosts with Docker. A witness keeps no copy. Add one with `kith invite`";
+
 /// The flags of the command. What they leave out stays as it was.
 struct UnitRequest {
   bool all = false;

@@ -121,6 +121,9 @@ Result<Operation> plan_drill(const Project& project, const ClusterView& view) {
         node.view.liveness != Liveness::kAlive || set.obstacles.contains(node.view.id) ||
         set.unfit.contains(node.view.id))
       continue;
+    // Two standbys take turns.
+    if (!drill.standby.none() && project.last_drill && project.last_drill->standby == node.view.id)
+      continue;
     drill.standby = node.view.id;
     drill.standby_name = node.view.name;
   }

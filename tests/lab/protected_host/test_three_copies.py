@@ -41,3 +41,25 @@ def a_host_with_three_copies_survives_the_loss_of_two(lab):
     home.cut_power(heir)
     wait_for(lambda: home.run(last, "kith start --alone --yes"), 180, "the last host takes over", every=5)
     home.wait_page(8001, "second")
+
+
+@case(hosts=3, agents=False, needs=HOME["needs"], disk_mb=600, seconds=900)
+def the_standby_that_can_run_a_project_takes_over(lab):
+    home = Homelab(lab, agents=False)
+    nas = home.primary
+    lab.start_agents(list(lab), timeout=60)
+    wait_for(lambda: len(nas.ready_nodes()) == 3, 60, "the hosts have met")
+    home.up("wiki", {"app": site(8001)})
+    home.write("wiki/data/index.html", "first")
+    home.protect("--copies 3")
+    for unfit, fit in ((lab[1], lab[2]), (lab[2], lab[1])):
+        wait_for(lambda: nas.kith.get("/kith/v1/hosts")[0]["protection"] == "protected", 180, "the failover is automatic", every=1)
+        unfit.docker("run", "-d", "--name=squatter", "-p", "8001:8001", lab.image, "sleep", "9999")
+        wait_for(lambda: f"a failover to {unfit.name} would leave wiki" in nas.cli("status", check=False).stdout, 90,
+                 "status names the standby", every=2)
+        home.cut_power(nas)
+        wait_for(lambda: "wiki-app-1" in homelab.running(fit), 90, f"{fit.name} takes over", every=1)
+        home.wait_page(8001, "first")
+        unfit.docker("rm", "-f", "squatter")
+        home.boot(nas)
+        wait_for(lambda: home.run(nas, "kith move --all h1 --yes"), 180, "it is back home", every=5)
