@@ -115,13 +115,8 @@ class SnapshotPlanner {
     if (role == MountRole::kTooBroad) return "it holds the files of many programs";
     if (role == MountRole::kExcluded && mode != SnapshotMode::kLive)
       return "it is excluded from the protection, and it has no io.kith.snapshot=live";
-    return holds_repository(need.item) ? "it holds the repository" : "";
-  }
-
-  [[nodiscard]] bool holds_repository(const StorageItem& item) const {
-    return std::ranges::any_of(view_.repository_folders, [&](const std::string& folder) {
-      return path_within(folder, item.name);
-    });
+    const std::string& folder = view_.repository_folder;
+    return !folder.empty() && path_within(folder, need.item.name) ? "it holds the repository" : "";
   }
 
   void add_need(const StorageView::Service& service, const StorageNeed& need) {
@@ -270,7 +265,7 @@ class SnapshotPlanner {
       }
       has_project = has_project || !part.projects.empty();
       for (const StorageItem& item : part.items)
-        if (holds_repository(item))
+        if (path_within(view_.repository_folder, item.name))
           left_out_[item] = "it holds the repository";
         else
           wish(host, item, {SnapshotMode::kInstant, true, true});
@@ -303,7 +298,7 @@ class SnapshotPlanner {
       if (covers(copied, item)) return true;
       if (is_rest(item) || std::ranges::any_of(copied, is_inside))
         left_out_[item] = "it holds protected data, but its own project is not protected";
-      else if (holds_repository(item))
+      else if (path_within(view_.repository_folder, item.name))
         left_out_[item] = "it holds the repository";
       else if (!written.contains(item) && std::ranges::any_of(written, is_inside))
         left_out_[item] = "it is read-only; the writable mounts in it are stored";

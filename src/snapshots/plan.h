@@ -41,7 +41,7 @@ struct SnapshotView {
   std::vector<const ServiceDoc*> services = {};  ///< of the project
   std::vector<TaskRecord> tasks = {};            ///< as ClusterReader::tasks
   std::vector<FoundVolume> found = {};           ///< needed only for slots that do not run
-  std::vector<std::string> repository_folders = {};
+  std::string repository_folder = {};
 };
 
 struct SnapshotPlan {

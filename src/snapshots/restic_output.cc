@@ -93,8 +93,8 @@ Result<std::string> ResticOutput::finish() {
     return fail(error(ErrorCode::kConflict, "another restic has locked " + where));
   if (exit_status_ == "12")
     return fail(ErrorCode::kUnauthentic,
-                "wrong password for " + where +
-                    ". Correct RESTIC_PASSWORD, and run `kith snapshot setup --env-file FILE`");
+                "wrong password for " + where + ". Correct RESTIC_PASSWORD, and run `" +
+                    snapshot_command("setup", repository_.second) + " --env-file FILE`");
   return fail(error(ErrorCode::kFailed, exit_status_.empty()
                                             ? "restic's container has ended early"
                                             : "restic has ended with status " + exit_status_));

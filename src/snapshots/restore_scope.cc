@@ -281,7 +281,8 @@ class RestoreScope {
     for (const auto& [name, project] : then_) {
       if (!is_restored(name) || !owns(then_, name, path)) continue;
       const std::string only_data = "`kith snapshot restore " + name + " " + record_.snapshot +
-                                    " --path " + shell_word(path) + "`";
+                                    " --path " + shell_word(path) +
+                                    (record_.second ? " --second`" : "`");
       if (!owns(now_, name, path))
         return fail(ErrorCode::kConflict, name + " would run on " + path + ", which " + other +
                                               " uses now. Run `docker compose -p " + other +

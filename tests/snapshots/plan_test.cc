@@ -79,7 +79,7 @@ TEST_CASE_FIXTURE(Project,
 }
 
 TEST_CASE_FIXTURE(Project, "plan: the strictest writer decides, and what is left out is named") {
-  view.repository_folders = {"/usb/restic", "/nas/restic"};
+  view.repository_folder = "/nas/restic";
   add("app", {"/a/db", "/a/cache", "/media/films", "/b", "/srv", "/nas", "/dev/dri"},
       "live,off:/a/cache/,off:/a/db");
   add("db", {"/a/db", "/b/db"});

@@ -10,6 +10,8 @@
 #include "snapshots/restic/snapshot_driver.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "state/features.h"
+#include "state/host_paths.h"
+#include "state/unit_service.h"
 
 namespace kith {
 
@@ -108,7 +110,7 @@ class SnapshotsApi::Impl {
     Json projects = Json::array();
     for (const auto& [name, created] : log.projects()) {
       const SnapshotRecord last = log.record(name);
-      const SnapshotPlan plan = snapshot_plan(cluster_, name);
+      const SnapshotPlan plan = snapshot_plan(cluster_, name, setting->repository);
       projects.push_back({{"name", name},
                           {"last_id", last.good.id},
                           {"last", last.good.id.empty() ? Json() : time(last.good.at)},
@@ -163,13 +165,22 @@ class SnapshotsApi::Impl {
     if (const auto schedule = Schedule::parse(setting->at, setting->timezone, host_time_zone);
         !schedule)
       return exchange->send_error(400, schedule.error().message);
+    if (const std::string folder = setting->repository.folder();
+        folder != base->repository.folder())
+      for (const ServiceEntry& service : cluster_.services())
+        for (const StorageItem& item : unit_or_empty(service.doc.spec).items())
+          if (!folder.empty() && path_within(folder, item.name))
+            return exchange->send_error(
+                409, folder + " is inside " + item.name +
+                         ", which is data of a protected project. Choose a folder outside it");
     Json others = parse_json(body).value_or(Json::object());
-    const bool default_keep = !setting_of(exchange) && !others.contains("keep");
+    const bool names_keep = others.contains("keep");
+    const bool default_keep = !setting_of(exchange) && !names_keep;
     for (const char* key : {"at", "timezone", "keep", "exclude", "limit_upload"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(
         loop_, cluster_, images_, *setting,
         SettingChange::Choice{!others.empty(), query_of(exchange, "existing") == "1",
-                              query_of(exchange, "force") == "1", default_keep},
+                              query_of(exchange, "force") == "1", default_keep, names_keep},
         [this, exchange](const Result<std::vector<std::string>>& notes) {
           notes ? show(exchange, *notes) : refuse_with(exchange, notes.error());
           release(exchange);

@@ -14,6 +14,7 @@
 #include "cli/terminal.h"
 #include "io/http.h"
 #include "snapshots/restore_paths.h"
+#include "snapshots/setting.h"
 
 namespace kith {
 namespace {
@@ -107,6 +108,10 @@ std::string SnapshotCatalog::near_name(const std::string& project) const {
   return near.empty() ? "" : " Did you mean " + near + "?";
 }
 
+std::string SnapshotCatalog::suggest(const std::string& words) const {
+  return "`" + snapshot_command(words, second) + "`";
+}
+
 Status SnapshotCatalog::read_state() {
   auto answer = ask_json(client.agent, "/kith/v1/restores");
   if (!answer) return fail(answer.error());
@@ -153,14 +158,14 @@ Result<Json> SnapshotCatalog::choose(const std::string& project, std::string id,
   const Subject subject = client.subject(project);
   if (id.empty() && !with_gaps && spoils_project(chosen, client.member))
     return fail("the latest snapshot of " + subject.text() +
-                " lacks something that was out of reach. `kith snapshot restore " + subject.name +
-                " " + text_at(chosen, "id") +
-                "` shows what, and `kith snapshot ls` lists older ones");
+                " lacks something that was out of reach. " +
+                suggest("restore " + subject.name + " " + text_at(chosen, "id")) +
+                " shows what, and " + suggest("ls") + " lists older ones");
   if (field(chosen, {"good"}) == true) return chosen;
   return fail((!chosen.is_null() ? "snapshot " + id + " is incomplete"
                : id.empty()      ? "the repository has no good snapshot of " + subject.text()
                             : "the repository has no snapshot " + id + " of " + subject.text()) +
-              "." + near_name(subject.name) + " `kith snapshot ls` lists the good ones");
+              "." + near_name(subject.name) + " " + suggest("ls") + " lists the good ones");
 }
 
 Result<Json> SnapshotCatalog::choose_good(const std::string& project, const std::string& id,
@@ -175,7 +180,7 @@ Result<Json> SnapshotCatalog::choose_good(const std::string& project, const std:
   // One project must not take all the others of its host back in time.
   if (member.empty() && snapshot_subject(*latest).is_host()) {
     for (const std::string& name : strings_in(field(*latest, {"failing"})))
-      warn(name, "Afterwards, `kith snapshot restore " + name + "` looks for a healthy one");
+      warn(name, "Afterwards, " + suggest("restore " + name) + " looks for a healthy one");
     return latest;
   }
   const std::string& name = member.empty() ? project : member;
@@ -192,7 +197,7 @@ Result<Json> SnapshotCatalog::choose_good(const std::string& project, const std:
   if (healthy.is_null())
     return warn(name, "None is known to be healthy, so that one is used"), latest;
   const auto command = [&](const Json& one) {
-    return "`kith snapshot restore " + name + " " + text_at(one, "id") + "`";
+    return suggest("restore " + name + " " + text_at(one, "id"));
   };
   const auto taken = [](const Json& one) {
     return std::chrono::milliseconds(parse_time(text_at(one, "time"), {}).value_or(WallTime{}).ms);
@@ -213,9 +218,9 @@ Result<std::set<std::string>> SnapshotCatalog::neighbours_in(const Json& read,
   if (member.empty()) return out;
   const std::vector<std::string> own = strings_in(field(read, {"members", member.c_str()}));
   if (own.empty())
-    return fail(
-        "snapshot " + snapshot + " lacks " + member +
-        ", which was out of reach or not protected yet. `kith snapshot ls` lists the others");
+    return fail("snapshot " + snapshot + " lacks " + member +
+                ", which was out of reach or not protected yet. " + suggest("ls") +
+                " lists the others");
   for (const Json& item : field(read, {"items"}))
     if (const std::string name = text_at(item, "name"); std::ranges::count(own, name) == 0)
       out.insert(name);

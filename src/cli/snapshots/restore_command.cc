@@ -107,6 +107,7 @@ class RestoreCommand {
       if (const RestoreRecord& record = one.restore.record;
           one.kind == Operation::Kind::kRestore && one.state == Operation::State::kRunning &&
           (choice_.snapshot.empty() || choice_.snapshot == record.snapshot) &&
+          (!choice_.second || record.second) &&
           (client_.member.empty() || record.member.empty() || client_.member == record.member) &&
           (record.undoes.empty() ? !choice_.undo && choice_.path == record.path : choice_.undo) &&
           !has_ended(agent_, one)) {
@@ -143,11 +144,19 @@ class RestoreCommand {
     if (Status known = catalog_.read_state(); !known) return known;
     if (!choice_.all) name_restored_project(*project);
     if (choice_.abandon) return abandon_restore(client_, *project);
+    if (const RestoreRecord begun = latest_record(*project);
+        choice_.second && !begun.second && begun.phase == RestoreRecord::Phase::kDownloading &&
+        choice_.into.empty())
+      return fail("a restore of " + begun.subject().text() + " from " +
+                  (begun.from_points() ? "a restore point" : "the first repository") +
+                  " is unfinished. Give it up with `kith snapshot restore " + begun.subject().name +
+                  " --abandon` first");
     if (finds_running(*project)) return {};
     // A restore on another host may have ended, with its last record still on the way.
     await_late_news([&] { return !catalog_.read_state() || !any_unfinished(*project); });
     if (choice_.undo) return plan_undo(*project);
-    if (choice_.snapshot.empty() && choice_.at.empty() && !wanted_snapshot(*project).empty())
+    if (!choice_.second && choice_.snapshot.empty() && choice_.at.empty() &&
+        !wanted_snapshot(*project).empty())
       catalog_.second = latest_record(*project).second;
     // An unfinished restore names its restore point as a snapshot.
     if (const std::string id = choice_.all ? "" : wanted_snapshot(*project);
@@ -299,6 +308,7 @@ class RestoreCommand {
     const bool continues = choice_.snapshot.empty() && choice_.into.empty() &&
                            (latest_record(project).member.empty() ||
                             latest_record(project).member == client_.member) &&
+                           (!choice_.second || latest_record(project).second) &&
                            unfinished(project) && latest_record(project).undoes.empty() &&
                            latest_record(project).path.empty() == choice_.path.empty();
     return continues ? latest_record(project).snapshot : choice_.snapshot;

@@ -254,6 +254,10 @@ int create_snapshots(const AgentClient& agent, std::vector<std::string> projects
     for (const Json& project : field(*setting, {"projects"}))
       projects.push_back(text_at(project, "name"));
   }
+  if (meant->size() > 1) {
+    print("The first repository comes first. With --second, only the second gets snapshots.\n");
+    (void)std::fflush(stdout);
+  }
   int status = 0;
   for (const bool one : *meant)
     for (const std::string& project : projects)

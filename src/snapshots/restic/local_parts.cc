@@ -59,18 +59,20 @@ void LocalParts::store(const std::set<std::string>& projects) {
 
 void LocalParts::tidy() {
   const std::vector<SnapshotSetting> settings = snapshot_settings(cluster_);
-  std::map<std::string, std::string> covered;  // projects by their keys
+  std::map<std::string, std::pair<std::string, const Repository*>> covered;  // by `upload_key`
   for (const SnapshotSetting& setting : settings) {
     const SnapshotLog log = snapshot_log(cluster_, setting, {});
     for (const auto& [project, created] : log.projects())
-      covered[upload_key(project, setting.repository.second)] = project;
+      covered[upload_key(project, setting.repository.second)] = {project, &setting.repository};
   }
   std::set<std::string> gone = stored();
   for (const auto& [name, project] : projects_) gone.insert(name);
   std::vector<std::string> checkpoints;
   std::erase_if(gone, [&](const std::string& name) {
     const SnapshotPlan plan =
-        covered.contains(name) ? snapshot_plan(cluster_, covered.at(name)) : SnapshotPlan{};
+        covered.contains(name)
+            ? snapshot_plan(cluster_, covered.at(name).first, *covered.at(name).second)
+            : SnapshotPlan{};
     const bool stays = !projects_[name].upload.expired() || !plan.obstacle.empty() ||
                        std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) != 0;
     stays ? checkpoints.push_back(snapshot_work_name(name)) : void(projects_.erase(name));

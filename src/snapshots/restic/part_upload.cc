@@ -154,7 +154,8 @@ void PartUpload::watch() {
     for (const SlotVolume& volume : order_.part.anonymous)
       if (volume.service == service.doc.name)
         found.push_back({volume, service.doc.id, cluster_.self()});
-  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, std::move(found));
+  const SnapshotPlan plan =
+      snapshot_plan(cluster_, order_.run.project, repository_, std::move(found));
   if (std::ranges::count(plan.parts, cluster_.self(), &PlannedPart::host) == 0)
     give_up(plan.obstacle.empty() ? "its data has moved to another host" : plan.obstacle);
 }
@@ -277,7 +278,7 @@ void PartUpload::describe(const Checkpoint& checkpoint) {
   if (memory_->held) memory_->held->second = checkpoint.trees;
   detached_ = checkpoint.detached;
   // A first checkpoint can take hours, in which the project may have been restored or removed.
-  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project);
+  const SnapshotPlan plan = snapshot_plan(cluster_, order_.run.project, repository_);
   if (!plan.obstacle.empty()) return give_up(plan.obstacle);
   // A folder that is only read counts as its readers' gap, so that it holds up no other restore.
   const auto is_gap = [&](const StorageItem& item) {

@@ -342,7 +342,9 @@ class ResticRun::Impl {
                  ? output_.error(ErrorCode::kUnauthentic,
                                  where +
                                      " refuses the login. Correct the keys in the env file, and "
-                                     "run `kith snapshot setup --env-file FILE`")
+                                     "run `" +
+                                     snapshot_command("setup", repository_.second) +
+                                     " --env-file FILE`")
                  : output_.error(ErrorCode::kUnavailable, "cannot reach " + where)));
   }
 

@@ -136,11 +136,12 @@ void PathSearch::suggest() {
         for (const std::string& location : near_->best())
           near += (near.empty() ? ". Did you mean " : " or ") + shown(location);
         const std::string folder = shown(near_->folder());
-        end(fail(ErrorCode::kNotFound,
-                 lacks + near + (near.empty() ? "." : "?") + " `kith snapshot files " +
-                     snapshot_.record.subject().name + " " + snapshot_.record.snapshot +
-                     (folder.empty() ? "" : " --path " + shell_word(folder)) +
-                     "` lists what it has"));
+        end(fail(ErrorCode::kNotFound, lacks + near + (near.empty() ? "." : "?") + " `" +
+                                           snapshot_command("files", snapshot_.record.second) +
+                                           " " + snapshot_.record.subject().name + " " +
+                                           snapshot_.record.snapshot +
+                                           (folder.empty() ? "" : " --path " + shell_word(folder)) +
+                                           "` lists what it has"));
       });
 }
 

@@ -147,7 +147,9 @@ class RestoreSteps::Impl {
                   "this host has " + std::to_string(kMaxOpenRestores) +
                       " snapshots open. Finish their restores, and wait 5 minutes");
     if (record.from_points()) return OpenSnapshot{loop_, cluster_, {}, record, std::move(source)};
-    const auto setting = snapshot_setting(cluster_, record.second);
+    // The second repository may have become the first since a restore that is now undone.
+    const auto setting =
+        snapshot_setting(cluster_, record.second && !snapshot_secrets(cluster_, true).empty());
     if (!setting) return fail(setting.error());
     return OpenSnapshot{loop_, cluster_, setting->repository, record, std::move(source)};
   }

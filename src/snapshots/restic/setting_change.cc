@@ -179,12 +179,20 @@ void SettingChange::look_for_snapshots() {
       [this, fresh](const Result<std::vector<Snapshot>>& all) {
         if (!all) return end(fail(all.error()));
         SnapshotControl control = fresh;
+        // The first repository has become the second, or the reverse.
+        const std::string other =
+            snapshot_control(
+                snapshot_actions(cluster_, !setting_.repository.second, kControlAction))
+                .series;
+        const bool swapped =
+            !all->empty() && all->back().run.series == other && other != control.series;
+        if (swapped) control.series = other;
         if (!all->empty() && all->back().run.series != control.series)
           control.state = SnapshotControl::State::kUnconfirmed;
         // `kith snapshot off` has dropped the rules under which they were kept.
-        if (choice_.default_keep && std::ranges::any_of(*all, [&](const Snapshot& one) {
-              return one.run.series == control.series;
-            })) {
+        if ((choice_.default_keep || (swapped && !choice_.names_keep)) &&
+            std::ranges::any_of(
+                *all, [&](const Snapshot& one) { return one.run.series == control.series; })) {
           setting_.keep.all = true;
           notes_.emplace_back(
               "The repository has earlier snapshots of this cluster. None is removed until you run "

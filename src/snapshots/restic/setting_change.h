@@ -28,6 +28,7 @@ class SettingChange {
     bool existing = false;      ///< a missing repository is an error
     bool force = false;         ///< only this host has to reach it
     bool default_keep = false;  ///< nobody has chosen the retention
+    bool names_keep = false;    ///< this change does
   };
   /// With what a user should know. It may destroy the change.
   using Done = std::function<void(const Result<std::vector<std::string>>&)>;

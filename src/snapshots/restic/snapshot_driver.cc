@@ -181,7 +181,7 @@ void SnapshotDriver::begin_snapshot(const SnapshotSetting& setting, const Snapsh
     const std::string& project = one.second;
     const auto same = [&](const auto& taker) { return taker->run().project == project; };
     if (std::ranges::none_of(takers_, same) &&
-        snapshot_plan(cluster_, project).actor == cluster_.self() &&
+        snapshot_plan(cluster_, project, setting.repository).actor == cluster_.self() &&
         !waits_for_first(project, now.wall) && !lets_it_start_up(project, now.mono) &&
         may_begin(std::string(kProjectActionPrefix) + project, log.record(project).sequence,
                   now.mono))

@@ -104,17 +104,14 @@ std::vector<ServiceEntry> snapshot_services(const Cluster& cluster, const std::s
 }
 
 SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
-                           std::vector<FoundVolume> found) {
+                           const Repository& repository, std::vector<FoundVolume> found) {
   if (const Status free = may_snapshot(cluster, project); !free)
     return {.obstacle = free.error().message};
   const std::vector<ServiceEntry> services = snapshot_services(cluster, project);
   if (services.empty() && project != kClusterProject) return {.obstacle = "it has been removed"};
   const FailoverInput input = cluster.storage()->placement();
-  SnapshotView view{input.storage,   input.plan,      quorum_of(input.view.nodes), project, {},
-                    cluster.tasks(), std::move(found)};
-  for (const SnapshotSetting& setting : snapshot_settings(cluster))
-    if (std::string folder = setting.repository.folder(); !folder.empty())
-      view.repository_folders.push_back(std::move(folder));
+  SnapshotView view{input.storage,   input.plan,       quorum_of(input.view.nodes), project, {},
+                    cluster.tasks(), std::move(found), repository.folder()};
   for (const ServiceEntry& service : services) view.services.push_back(&service.doc);
   return plan_snapshot(view);
 }
@@ -217,7 +214,7 @@ std::set<std::string> snapshots_to_repeat(Cluster& cluster, const SnapshotSettin
     // After a failure, the next attempt has its own time.
     if (!last.good.id.empty() && good_snapshot_id(record) == last.good.id &&
         last.setback.count == 0 && log.projects().contains(project) &&
-        snapshot_plan(cluster, project).actor == cluster.self())
+        snapshot_plan(cluster, project, setting.repository).actor == cluster.self())
       out.insert(project);
   }
   return out;

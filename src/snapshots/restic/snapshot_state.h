@@ -36,6 +36,7 @@ namespace kith {
                                                           const std::string& project);
 /// The cluster must have storage.
 [[nodiscard]] SnapshotPlan snapshot_plan(Cluster& cluster, const std::string& project,
+                                         const Repository& repository,
                                          std::vector<FoundVolume> found = {});
 
 /// As Snapshot::failing, now. A project that is stopped counts as it was before the stop.

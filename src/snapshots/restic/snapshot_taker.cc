@@ -78,7 +78,7 @@ void SnapshotTaker::begin() {
   // The owner's own operation is no fault to record.
   if (const Status free = may_snapshot(cluster_, run_.project); !free)
     return cancel(free.error().message);
-  plan_ = snapshot_plan(cluster_, run_.project, found_);
+  plan_ = snapshot_plan(cluster_, run_.project, setting_.repository, found_);
   if (!plan_.obstacle.empty()) return finish({SnapshotNews::State::kFailed, plan_.obstacle});
   run_.token = random_token();
   run_.at = read_now().wall;

@@ -84,3 +84,14 @@ def each_has_its_own_retention_and_off_leaves_nothing_of_the_second(lab):
     wait_for(lambda: work_volumes() == ["kith-restic-builds-book"], 150, "the second one's saved images are gone", every=2)
     assert "no second repository" in book.run(home, "kith snapshot ls --second", 1)
     book.run(home, "kith snapshot create book")
+
+    # The former second one becomes the first. A restore from it can still be undone.
+    book.run(home, f"kith snapshot setup --second --env-file {server.env_file('far')} --at @yearly --keep all")
+    book.check_and_write(home, "old")
+    book.run(home, "kith snapshot create book --second")
+    book.check_and_write(home, "newer")
+    book.run(home, "kith snapshot restore book --second --yes")
+    book.run(home, "kith snapshot off --second")
+    book.run(home, f"kith snapshot setup --env-file {server.env_file('far')}")
+    book.run(home, "kith snapshot restore book --undo --yes")
+    book.check_and_write(home, "newest")
