@@ -286,6 +286,18 @@ TEST_CASE("causes: a lost voter is a fault, even if it has left in order or was 
   CHECK(t.keys() == Names{"host/nas@pi"});
 }
 
+TEST_CASE("causes: the host that was lost last has cost the majority") {
+  Trouble t;
+  t.nodes[0].view.liveness = t.nodes[1].view.liveness = Liveness::kDead;
+  t.status.warn("", {ReasonCode::kNoQuorum, {"db", 1, {}}, {}, {"", "", ""}});
+  for (const size_t last : {0U, 1U}) {
+    t.nodes[last].since = WallTime{t.nodes[1 - last].since.ms + 1000};
+    const auto found = t.found();
+    REQUIRE(found.size() == 2);
+    CHECK(std::ranges::count(found[last].symptoms, "no_quorum", &Symptom::code) == 1);
+  }
+}
+
 TEST_CASE("causes: keys hold no figures, and name the host only if no other can know") {
   for (const std::string self : {"nas", "nuc"}) {
     Trouble t;

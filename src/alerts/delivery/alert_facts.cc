@@ -9,6 +9,7 @@
 #include "failover/forecast.h"
 #include "failover/homecoming.h"
 #include "failover/part_fates.h"
+#include "failover/policy.h"
 #include "failover/terms.h"
 #include "failover/unit_moves.h"
 #include "probes/cluster_view.h"
@@ -33,13 +34,17 @@ std::string project_or_service(const ServiceDoc& doc) {
 }
 
 /// The protected projects that run, and would not survive the loss of one more host.
-std::vector<std::string> last_legs(Cluster& cluster) {
+std::vector<std::string> last_legs(Cluster& cluster, const std::vector<Fault>& faults) {
   const Forecasts forecasts = forecast_services(cluster.storage()->placement());
   std::set<std::string> names;
   for (const ServiceEntry& service : cluster.services())
     if (const auto at = forecasts.find(service.doc.name);
         at != forecasts.end() && at->second.promised && at->second.survival >= Survival::kLosesData)
       names.insert(project_or_service(service.doc));
+  for (const ServiceEntry& service : cluster.services())
+    for (const Fault& fault : faults)
+      if (fault.outage && std::ranges::count(fault.services, service.doc.name) != 0)
+        names.erase(project_or_service(service.doc));
   return {names.begin(), names.end()};
 }
 
@@ -169,7 +174,7 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
     if (cluster.storage() == nullptr) continue;
     add_projects_in_place(cluster.storage()->copies().plan(), fault);
     if (!alerts::is_host_failure(fault.code)) continue;
-    if (!exposed) exposed = last_legs(cluster);
+    if (!exposed) exposed = last_legs(cluster, faults);
     if (exposed->empty()) continue;
     fault.symptoms.insert(fault.symptoms.begin(), {fault.code, fault.host,
                                                    "Until it is back, " + listed(*exposed) +
@@ -192,6 +197,12 @@ alerts::Muted muted_names(Cluster& cluster, WallTime now) {
     out.projects.insert(mute.name);
     out.services.merge(projects[mute.name]);
   }
+  // A lost majority is listed under one host, but all that are down have a part in it.
+  std::set<std::string> down;
+  for (const NodeEntry& node : view.nodes)
+    if (!is_reachable(node.view)) down.insert(node.view.name);
+  if (2 * down.size() >= view.nodes.size() && !std::ranges::includes(out.hosts, down))
+    for (const std::string& name : down) out.hosts.erase(name);
   // Once protected projects have failed over, their faults are no longer part of the work on a
   // host.
   for (const CopySet& set : view.copy_sets()) {

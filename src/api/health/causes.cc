@@ -219,11 +219,15 @@ class CauseFinder {
     return found;
   }
 
+  /// The last one to be lost. An earlier one may be muted, and the cluster has done without it.
   [[nodiscard]] Found lost_host() const {
+    const NodeEntry* last = nullptr;
     for (const Liveness liveness : {Liveness::kDead, Liveness::kLeft})
       for (const NodeEntry& node : in_.nodes)
-        if (node.view.liveness == liveness) return failed(node.view.id);
-    return {};
+        if (node.view.liveness == liveness && failed(node.view.id) &&
+            (last == nullptr || node.since > last->since))
+          last = &node;
+    return last == nullptr ? Found() : failed(last->view.id);
   }
 
   Found host_behind(const Reason& reason) {

@@ -64,6 +64,19 @@ def a_mute_holds_on_every_host_until_it_ends(lab: Lab) -> None:
     assert "Muted host h2" in first.cli("alerts", "mute", "h2", "--for", "3d"), "its version is unknown by now"
 
 
+@case(hosts=3, needs=(outside.programs,), seconds=400)
+def a_mute_of_one_host_does_not_hide_a_lost_majority(lab: Lab) -> None:
+    first, second, third = lab
+    create(first, "db", 1, options=("--label", "io.kith.failover=majority", "--constraint", "node.hostname==h1"))
+    wait_each_once(lab, "db", 1, 90)
+    phone = Phone(first, "5s")
+    first.cli("alerts", "mute", "h2", "--for", "1h")
+    third.power_off()
+    phone.expect("h3 is down")
+    second.power_off()
+    wait_for(lambda: any("h2 is down" in one and "db" in one for one in phone.unread()), 120, "the outage is sent", every=1)
+
+
 @case(hosts=2, patient=True, needs=(outside.programs,), seconds=300)
 def a_degraded_service_that_goes_down_is_sent_again(lab: Lab) -> None:
     first, second = lab
