@@ -10,6 +10,8 @@ namespace {
 constexpr const char* kOutOfMemory = "was killed for lack of memory";
 /// Docker reports a kill for memory and the exit that it causes in either order.
 constexpr int64_t kSameKillMs = 5000;
+/// A run that ends with 0 after this long may be a worker's whole job.
+constexpr Duration kShortestWork = std::chrono::seconds(2);
 constexpr int kSigtermStatus = 143;
 
 }  // namespace
@@ -17,7 +19,7 @@ constexpr int kSigtermStatus = 143;
 void Ailments::Course::follow(const Inspected& container, const LastExit& exit, Instant now) {
   if (container.restart_count < restart_count || container.was_stopped == true)
     *this = {container.restart_count, ran};
-  if (fails_until <= now) failure.clear(), fails_until = kNever;
+  if (fails_until <= now) failure.clear(), fails_until = kNever, inherits = false;
   if (container.restart_count > restart_count && exit.at != WallTime{}) {
     restart_count = container.restart_count;
     // An application may exit a few times until its database answers.
@@ -26,7 +28,8 @@ void Ailments::Course::follow(const Inspected& container, const LastExit& exit, 
     if (exit.code != 0 && lasted) crashes.push_back(now);
     if (crashes.size() > kSlowLoop) crashes.erase(crashes.begin());
     const bool memory = std::abs(exit.at.ms - exit.memory_kill.ms) <= kSameKillMs;
-    if (exit.code != 0 && (memory || crashes.size() == kSlowLoop || !failure.empty())) {
+    if (inherits && exit.code != 0) fails_until = now + kCrashesCountFor;
+    if (memory || (exit.code != 0 && (crashes.size() == kSlowLoop || !failure.empty()))) {
       failure = memory ? kOutOfMemory : "keeps crashing with status " + std::to_string(exit.code);
       fails_until = now + kCrashesCountFor;
     }
@@ -39,9 +42,15 @@ void Ailments::update(const std::map<std::string, Inspected>& containers, Instan
                       const std::map<std::string, LastExit>& exits) {
   std::erase_if(courses_, [&](const auto& one) { return !containers.contains(one.first); });
   for (const auto& [id, one] : containers) {
-    courses_.try_emplace(id, Course{one.restart_count})
-        .first->second.follow(one, exits.contains(id) ? exits.at(id) : LastExit{}, now);
-    if (one.state == Inspected::State::kRestarting && one.exit_code != 0)
+    const auto [course, fresh] = courses_.try_emplace(id, Course{one.restart_count});
+    if (fresh && one.restart_count > 0)
+      course->second.inherits = true, course->second.fails_until = now + kCrashesCountFor;
+    course->second.follow(one, exits.contains(id) ? exits.at(id) : LastExit{}, now);
+    // A program may end with 0 after it has printed what is wrong.
+    const bool ends_at_once =
+        std::cmp_greater_equal(one.restart_count, kSlowLoop) &&
+        std::chrono::milliseconds(one.finished.ms - one.started.ms) < kShortestWork;
+    if (one.state == Inspected::State::kRestarting && (one.exit_code != 0 || ends_at_once))
       recovers_at_[id] = kNever;
     else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
       at->second = std::min(at->second, now + kRecoveredAfter);
@@ -84,8 +93,9 @@ std::string Ailments::last_failure(const Inspected& container, const UnitProject
   if (container.state == Inspected::State::kCreated ||
       (stayed_down && container.was_stopped == true))
     return had_failed ? before.failures.at(container.name) : "";
-  if (container.was_stopped != false || container.exit_code == 0) return {};
+  if (container.was_stopped != false) return {};
   if (container.out_of_memory) return kOutOfMemory;
+  if (container.exit_code == 0) return {};
   // The other statuses can also be those of an earlier power cut or fencing on this host.
   const auto course = courses_.find(container.id);
   const bool watched = stayed_down || (course != courses_.end() && course->second.ran);
@@ -110,10 +120,14 @@ std::map<std::string, std::string> Ailments::failures(std::span<const Container>
       out[one.name] = before.failures.at(one.name);
     if (seen == nullptr) continue;
     std::string failure;
-    if (seen->active() && courses_.contains(one.id))
-      failure = courses_.at(one.id).failure;
-    else if (!seen->active() && !one.wanted && given_up <= std::max(seen->finished, WallTime{}))
+    if (seen->active() && courses_.contains(one.id)) {
+      const Course& course = courses_.at(one.id);
+      const bool inherited =
+          course.failure.empty() && course.inherits && before.failures.contains(one.name);
+      failure = inherited ? before.failures.at(one.name) : course.failure;
+    } else if (!seen->active() && !one.wanted && given_up <= std::max(seen->finished, WallTime{})) {
       failure = last_failure(*seen, before);
+    }
     if (!failure.empty()) out[one.name] = std::move(failure);
   }
   return out;

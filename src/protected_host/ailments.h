@@ -44,6 +44,7 @@ class Ailments {
     std::vector<Instant> crashes = {};  ///< the last kSlowLoop
     std::string failure = {};
     Instant fails_until = kNever;
+    bool inherits = false;  ///< what the agent's last run has found holds until then
 
     void follow(const Inspected& container, const LastExit& exit, Instant now);
   };

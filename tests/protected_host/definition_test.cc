@@ -125,6 +125,25 @@ TEST_CASE_FIXTURE(Failing, "in place: slow crashes and a kill for memory outlast
     CHECK(ailments.next_deadline() == now + Ailments::kCrashesCountFor);
     CHECK(after(900) == "");
   }
+  SUBCASE("also a restart of the agent") {
+    for (int i = 0; i < 3; ++i) crash(300, 3);
+    ailments = {};
+    CHECK(after(1) == "keeps crashing with status 3");
+    CHECK(crash(800, 3) == "keeps crashing with status 3");
+    CHECK(after(800) == "keeps crashing with status 3");
+    CHECK(after(100) == "");
+  }
+  SUBCASE("memory, behind a script that ends with 0") {
+    CHECK(crash(11, 0, true) == "was killed for lack of memory");
+  }
+  SUBCASE("a loop with status 0, unless its runs last") {
+    one.state = State::kRestarting, one.restart_count = 3, one.finished.ms = one.started.ms + 5'000;
+    after(1);
+    CHECK_FALSE(ailments.of(one));
+    one.finished = one.started;
+    after(1);
+    CHECK(ailments.of(one) == Ailment::kRestarting);
+  }
   SUBCASE("memory, until its owner restarts it") {
     CHECK(crash(1, 137, true) == "was killed for lack of memory");
     CHECK(after(600) == "was killed for lack of memory");
@@ -143,6 +162,9 @@ TEST_CASE_FIXTURE(Failing,
   one.state = State::kRunning;
   after(1);
   CHECK(end(0, false) + end(1, true) + end(143, false) == "");
+  one.out_of_memory = true;
+  CHECK(end(0, false) == "was killed for lack of memory");
+  one.out_of_memory = false;
   CHECK(end(137, false) == "has exited with status 137");
   CHECK(end(1, false) == "has exited with status 1");
   SUBCASE("it stays so on the next host") {
