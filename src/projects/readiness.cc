@@ -273,7 +273,8 @@ void judge_update(const ServiceEntry& service, const UpdateReport& update, Servi
     const std::string error = service.rollout ? service.rollout->failure.error : "";
     out.problem = std::max(out.problem, ServiceProblem::kUpdatePaused);
     out.state = out.running == 0 ? ServiceState::kDown : ServiceState::kDegraded;
-    const std::string what = update.state == "paused" ? "The update" : "The rollback";
+    const std::string what =
+        (update.state == "paused" ? "The update of " : "The rollback of ") + service.doc.name;
     out.reason = out.reason.empty() && !error.empty()
                      ? as_sentence(what + " is paused because a task failed: " + error)
                      : what + " is paused because a task failed." +
@@ -455,6 +456,11 @@ std::vector<ServiceHealth> service_health(std::span<const ServiceEntry> services
   return out;
 }
 
+bool is_recent_crash(const TaskRecord& task, WallTime now) {
+  return task.state == TaskState::kFailed && !ended_from_outside(task) &&
+         std::chrono::milliseconds(now.ms - task.since.ms) < kSlowCrashWindow;
+}
+
 bool is_failing(const ServiceEntry& service, std::span<const TaskRecord> tasks,
                 std::span<const NodeEntry> nodes, const FailoverInput* placement, WallTime now) {
   const ServiceDoc& doc = service.doc;
@@ -522,6 +528,8 @@ Json to_json(const ServiceHealth& health) {
           {"survival", to_string(health.forecast.survival)},
           {"critical_hosts", health.forecast.critical_hosts},
           {"survival_reason", health.forecast.sentence()},
+          {"would_be_displaced", health.forecast.reason.code == ReasonCode::kDisplaced ||
+                                     !health.forecast.displacement.empty()},
           {"survival_code", health.forecast.reason.name()},
           {"protected", health.forecast.promised}};
 }

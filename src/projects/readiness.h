@@ -76,6 +76,8 @@ struct ServiceHealth {
 [[nodiscard]] bool is_failing(const ServiceEntry& service, std::span<const TaskRecord> tasks,
                               std::span<const NodeEntry> nodes, const FailoverInput* placement,
                               WallTime now);
+/// It has failed by itself in the last 15 minutes.
+[[nodiscard]] bool is_recent_crash(const TaskRecord& task, WallTime now);
 /// A task is in its start period, and no task of that version is known to have passed its check.
 [[nodiscard]] bool awaits_first_check(const ServiceDoc& doc, std::span<const TaskRecord> tasks);
 

@@ -288,7 +288,10 @@ TEST_CASE("updates: no rollback returns to one that went on although every task 
   RolloutDoc record;
   record.id = doc.rollout;
   record.failed.add({"web", 1, {}});
-  record.ended = true;
+  SUBCASE("to its end") {
+    record.ended = true;
+  }
+  SUBCASE("so far") {}
   LoadedState on_disk = loaded({{service_key("web"), to_json(doc)}});
   on_disk.documents.push_back(to_document("web", record));
   Alone alone(std::move(on_disk));

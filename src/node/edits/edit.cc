@@ -225,6 +225,17 @@ Result<Drafted> make(const UpdateService& edit, const Catalog& catalog, const Do
   const Rolling rolling(*old, catalog, docs, work, host.self, now);
   const Status settled = rolling.settle(*old, edit.rollback, doc, out);
   if (!settled) return fail(settled.error());
+  // A version can also begin to fail after its update has completed.
+  size_t crashes = 0;
+  catalog.tasks_by_slot()->each_of(old->name, [&](const TaskIndex::Entry& task) {
+    if (task.record->generation == old->generation && is_recent_crash(*task.record, now)) ++crashes;
+  });
+  if (edit.rollback && !is_job(old->spec) &&
+      (crashes > std::max<size_t>(old->spec.replicas, 1) ||
+       (crashes != 0 && is_failing_now(*old, catalog, work, now)))) {
+    doc.previous_json.clear();
+    doc.previous_generation = 0;
+  }
   // No task is left to replace, and the version from before that stop stays the previous one.
   if (old->spec.labels.contains(kUpdateStopLabel) && is_stopped(old->spec) && !edit.rollback) {
     doc.previous_json = old->previous_json;

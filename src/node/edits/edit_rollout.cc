@@ -73,7 +73,7 @@ Status Rolling::settle(const ServiceDoc& old, bool rollback, ServiceDoc& doc, Dr
   }
   // With the failure action `continue`, no number of failures is too many.
   const bool all_failed =
-      ended && known != nullptr && known->stable.size() == 0 && known->failed.size() != 0;
+      known != nullptr && known->stable.size() == 0 && known->failed.size() != 0;
   if (rollback &&
       (all_failed || too_many_failed(old, known, nodes))) {  // as after an automatic one
     doc.previous_json.clear();

@@ -328,3 +328,18 @@ def the_client_waits_for_every_host_of_a_global_service(lab):
     before = running()
     lab["h1"].kith_docker("service", "update", "--no-resolve-image", "--env-add", "A=1", "app")
     assert len(running() - before) == 2
+
+
+@case(hosts=1, seconds=240)
+def a_second_rollback_does_not_return_to_a_version_that_crashes_after_its_update(lab):
+    host = lab[0]
+    create(host, "web", 1, options=("--update-monitor", "1s", "--restart-delay", "1s", "--stop-grace-period", "1s"))
+    wait_each_once(lab, "web", 1, 60)
+    host.kith_docker("service", "update", "-d", "--no-resolve-image", "--entrypoint", "sh -c 'sleep 8; exit 1'", "web")
+
+    def states():
+        return [task["Status"]["State"] for task in host.kith.get("/tasks")]
+
+    wait_for(lambda: states().count("failed") == 2 and "running" in states(), 90, "the third task runs")
+    host.kith_docker("service", "rollback", "-d", "web")
+    assert "does not have a previous spec" in host.kith_docker("service", "rollback", "-d", "web", check=False).stderr
