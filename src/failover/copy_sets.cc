@@ -494,10 +494,13 @@ class CopyPlanner {
                                   : obstacle(hosts_, group_, set_.items, *primary_, host);
       if (!why.empty()) set_.obstacles[id] = why;
       const PublishedCopy* record = record_on(hosts_[host], set_.lead().front());
+      const bool named = hosts_.name(host) == set_.policy.standby;
       const int head_start = (record == nullptr                        ? 0
                               : record->copy.successor == set_.primary ? 4
                                                                        : 2) +
-                             (hosts_.name(host) == set_.policy.standby ? 1 : 0);
+                             (!named           ? 0
+                              : is_current(id) ? 3
+                                               : 1);
       ranked.emplace_back(!why.empty() || lacks_device(group_, hosts_[host].node),
                           !hosts_.usable(host), -head_start,
                           -members_preferring(group_, *hosts_[host].node),
@@ -567,6 +570,23 @@ class CopyPlanner {
     if (!gave_up || fenced) inherit(hosts_[*standby].id, Succession::kFailover, set_.items);
   }
 
+  bool is_current(const NodeId& standby) const {
+    const auto state = set_.record.standbys.find(standby);
+    return state != set_.record.standbys.end() && state->second == StandbyState::kCurrent;
+  }
+
+  /// The replies of all parts that run have waited for standbys.
+  bool is_synchronous() const {
+    if (!primary_ || hosts_[*primary_].copies == nullptr) return false;
+    bool any = false;
+    for (const PublishedSync& part : hosts_[*primary_].copies->sync) {
+      if (std::ranges::count(set_.items, part.item) == 0) continue;
+      if (part.cause != AsyncCause::kNone) return false;
+      any = true;
+    }
+    return any;
+  }
+
   /// In how many parts of the set the primary's replies have not waited for that standby.
   ptrdiff_t times_passed_over(const NodeId& standby) const {
     if (!primary_) return 0;
@@ -577,7 +597,9 @@ class CopyPlanner {
 
   /// `fresh`: one that may be promoted without a user.
   std::optional<uint32_t> newest_standby(bool fresh) const {
-    std::optional<std::tuple<uint64_t, uint64_t, ptrdiff_t, ptrdiff_t, uint64_t, uint32_t>> best;
+    std::optional<
+        std::tuple<uint64_t, uint64_t, ptrdiff_t, ptrdiff_t, uint64_t, ptrdiff_t, uint32_t>>
+        best;
     for (uint32_t host = 0; host < hosts_.size(); ++host) {
       const NodeId& id = hosts_[host].id;
       // An incompatible host decides for itself. A primary of this version calls its copy stale.
@@ -599,9 +621,11 @@ class CopyPlanner {
       const auto follows = [&](const PartFate& part) {
         return fresh && part.follows_to.contains(id);
       };
+      // The newer copy wins over the fitter host, unless both have every commit.
+      const ptrdiff_t followers = std::ranges::count_if(set_.fates, follows);
       const std::tuple standing(record.copy.rank.decisions, record.copy.rank.generation,
-                                -times_passed_over(id), std::ranges::count_if(set_.fates, follows),
-                                sequence, host);
+                                -times_passed_over(id), is_synchronous() ? followers : 0, sequence,
+                                followers, host);
       best = std::max(best.value_or(standing), standing);
     }
     return best ? std::optional(std::get<uint32_t>(*best)) : std::nullopt;
