@@ -169,18 +169,18 @@ class SnapshotsApi::Impl {
         folder != base->repository.folder())
       for (const ServiceEntry& service : cluster_.services())
         for (const StorageItem& item : unit_or_empty(service.doc.spec).items())
-          if (!folder.empty() && path_within(folder, item.name))
+          if (const std::string real = query_of(exchange, "real_folder");
+              !folder.empty() && path_within(real.empty() ? folder : real, item.name))
             return exchange->send_error(
                 409, folder + " is inside " + item.name +
                          ", which is data of a protected project. Choose a folder outside it");
     Json others = parse_json(body).value_or(Json::object());
     const bool names_keep = others.contains("keep");
-    const bool default_keep = !setting_of(exchange) && !names_keep;
     for (const char* key : {"at", "timezone", "keep", "exclude", "limit_upload"}) others.erase(key);
     const auto change = std::make_shared<SettingChange>(
         loop_, cluster_, images_, *setting,
         SettingChange::Choice{!others.empty(), query_of(exchange, "existing") == "1",
-                              query_of(exchange, "force") == "1", default_keep, names_keep},
+                              query_of(exchange, "force") == "1", names_keep},
         [this, exchange](const Result<std::vector<std::string>>& notes) {
           notes ? show(exchange, *notes) : refuse_with(exchange, notes.error());
           release(exchange);

@@ -46,10 +46,10 @@ class SnapshotCatalog {
   Json state;      ///< of GET /kith/v1/restores
   Json snapshots;  ///< oldest first
 
- private:
   /// `kith snapshot WORDS` for this repository, in backticks.
   [[nodiscard]] std::string suggest(const std::string& words) const;
 
+ private:
   std::string typed_;             ///< the project, unless it is that of this folder
   std::string last_with_member_;  ///< the ID of the latest snapshot with a removed project
 };

@@ -3,6 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <filesystem>
+
 #include "base/json.h"
 #include "base/listed.h"
 #include "base/size_text.h"
@@ -166,8 +168,14 @@ int set_up_snapshots(const AgentClient& agent, const SnapshotSetup& options) {
   const auto posted = meant ? posted_snapshot_setting(agent, setup) : fail(meant.error());
   if (!posted) return fail_with(posted.error());
   const std::string route = snapshots_route("/setting", setup.second);
+  // The agent does not follow links, since the disk may hang.
+  const Repository repository{
+      {{"RESTIC_REPOSITORY", text_at(field(*posted, {"env"}), "RESTIC_REPOSITORY")}}};
+  std::error_code unresolved;
   const std::string query =
-      std::string("&force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "");
+      std::string("&force=") + (setup.force ? "1" : "0") + (setup.existing ? "&existing=1" : "") +
+      "&real_folder=" +
+      percent_encode(std::filesystem::canonical(repository.folder(), unresolved).string());
   const auto setting = posted->empty() ? ask_json(agent, route)
                                        : ask_snapshots(agent, "POST", route + query, dump(*posted));
   if (!setting) return fail_with(setting.error());
@@ -238,8 +246,8 @@ Result<TakenSnapshot> take_snapshot(const AgentClient& agent, const std::string&
         size_text(last.uploaded) + " uploaded" + (repeated ? " in the last attempt.\n" : ".\n"));
   for (const std::string& what : last.left_out) print("Left out: " + what + "\n");
   if (!last.failing.empty())
-    print_err("warning: %s was failing, so a restore prefers an earlier snapshot\n",
-              listed(last.failing).c_str());
+    print_err("warning: %s %s failing, so a restore prefers an earlier snapshot\n",
+              listed(last.failing).c_str(), last.failing.size() == 1 ? "was" : "were");
   if (last.gaps)
     return fail("snapshot " + last.id + " lacks data or an image that the project needs");
   return TakenSnapshot{last.id, !last.failing.empty()};

@@ -85,9 +85,11 @@ int verify_snapshots(const AgentClient& agent, const std::string& project,
       if (const std::string name = text_at(one, "name"); catalog.choose(name, {}, true))
         projects.push_back(name);
       else
-        print_err("warning: %s has no good snapshot to verify\n", name.c_str());
+        print_err("warning: %s has no good snapshot to verify\n",
+                  catalog.client.subject(name).text().c_str());
   }
-  int status = projects.empty() ? fail_with("nothing was verified. Run `kith snapshot create`") : 0;
+  int status =
+      projects.empty() ? fail_with("nothing was verified. Run " + catalog.suggest("create")) : 0;
   for (const std::string& name : projects)
     if (const Status passed = verify_one(catalog, name, snapshot, *bytes); !passed)
       status = fail_with(passed.error());

@@ -1,7 +1,6 @@
 #include "snapshots/restic/part_upload.h"
 
 #include <array>
-#include <sstream>
 
 #include "base/hash.h"
 #include "base/json.h"
@@ -12,6 +11,7 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "snapshots/exclusions.h"
+#include "snapshots/restic/repository_keys.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "state/in_place.h"
 #include "state/unit_service.h"
@@ -25,7 +25,6 @@ constexpr Duration kCheckpointDeadline = std::chrono::hours(24);
 constexpr Duration kUploadStall = std::chrono::hours(1);
 /// For a server that restarts.
 constexpr Duration kUploadGrace = std::chrono::seconds(75);
-constexpr size_t kMaxRepositoryKeys = 16;
 /// Above this, a second index in memory costs more than the second that the overlap saves.
 constexpr int64_t kMaxOverlappedBytes = int64_t{4} << 30;
 
@@ -222,41 +221,23 @@ void PartUpload::list_keys() {
           cluster_,
           repository_,
           {.name = name_,
-           .script = "restic list keys --no-lock",
+           .script = kListKeysScript,
            .stall = std::chrono::minutes(5),
            .impatient = true,
            .hurried = true,
            .grace = kUploadGrace},
           [this](const Result<std::string>& list) {
             if (!list) return give_up(list.error().message);
-            *keys_ = {repository_.env, order_.repository_id, {}};
-            std::istringstream names(*list);
-            for (std::string name; names >> name && keys_->names.size() < kMaxRepositoryKeys;)
-              if (name.size() == 64 && from_hex(name)) keys_->names.push_back(name);
-            cluster_.write_action(
-                snapshot_action(repository_.second, kKeysAction),
-                dump({{"repository_id", order_.repository_id}, {"keys", keys_->names}}),
-                [](const Status&) {});
+            *keys_ = {repository_.env, order_.repository_id, key_names(*list)};
+            record_keys(cluster_, repository_.second, order_.repository_id, keys_->names);
             take_checkpoint();
           }};
-}
-
-/// The other repository may be out of reach, so its keys are those that a host has last listed.
-std::vector<std::string> PartUpload::keys_of_both() const {
-  std::set<std::string> out(keys_->names.begin(), keys_->names.end());
-  if (const auto other = snapshot_setting(cluster_, !repository_.second))
-    for (const ActionRecord& record : snapshot_actions(cluster_, !repository_.second, kKeysAction))
-      if (const Json listed = parse_sorted(record.body);
-          text_at(listed, "repository_id") == other->repository_id)
-        for (const std::string& name : texts_at(listed, "keys"))
-          if (from_hex(name) && out.size() < 2 * kMaxRepositoryKeys) out.insert(name);
-  return {out.begin(), out.end()};
 }
 
 void PartUpload::take_checkpoint() {
   checkpoint_.items = order_.part.items;
   checkpoint_.live = order_.part.live;
-  checkpoint_.keys = keys_of_both();
+  checkpoint_.keys = keys_of_both(cluster_, repository_.second, keys_->names);
   memory_->held = {checkpoint_, {}};
   checkpoint_by_ = read_now().mono + kCheckpointDeadline;
   cluster_.storage()->copies().checkpoint(

@@ -78,7 +78,6 @@ class PartUpload {
   void confirm();
   void uploaded(const std::string& output);
 
-  [[nodiscard]] std::vector<std::string> keys_of_both() const;
   [[nodiscard]] std::string script(bool after_lock) const;
   void upload_failed(const Error& error);
   /// Has the next attempt copy more, or gives up.

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "snapshots/restic/rclone_config.h"
+#include "snapshots/restic/repository_keys.h"
 #include "snapshots/restic/snapshot_state.h"
 #include "snapshots/restic/version_check.h"
 
@@ -160,39 +161,51 @@ void SettingChange::ask_others() {
                                                                "--force goes on without this one"));
                            }
                            calls_.erase(call);
-                           if (calls_.empty()) look_for_snapshots();
+                           if (calls_.empty()) list_keys();
                          });
   }
-  if (calls_.empty()) look_for_snapshots();
+  if (calls_.empty()) list_keys();
+}
+
+/// The other repository's next snapshot must already leave this one's files out.
+void SettingChange::list_keys() {
+  if (!snapshot_setting(cluster_, !setting_.repository.second)) return look_for_snapshots();
+  run_ = {loop_,
+          cluster_,
+          setting_.repository,
+          {.script = kListKeysScript,
+           .stall = std::chrono::minutes(5),
+           .impatient = true,
+           .hurried = true},
+          [this](const Result<std::string>& list) {
+            if (!list) return end(fail(list.error()));
+            keys_ = key_names(*list);
+            look_for_snapshots();
+          }};
 }
 
 /// The empty projects of a new cluster must not become the latest snapshots of a lost one.
 void SettingChange::look_for_snapshots() {
   const SnapshotControl known = known_control();
   if (known.repository_id == setting_.repository_id) return store(known);
-  const SnapshotControl fresh{
-      known.sequence, setting_.repository_id, SnapshotControl::State::kActive,
-      known.series.empty() ? random_token() : known.series, read_now().wall};
+  // Both repositories have one series, so that they can change places.
+  const std::string series =
+      snapshot_control(snapshot_actions(cluster_, false, kControlAction)).series;
+  const SnapshotControl fresh{known.sequence, setting_.repository_id,
+                              SnapshotControl::State::kActive,
+                              series.empty() ? random_token() : series, read_now().wall};
   if (created_) return store(fresh);
   run_ = list_snapshots(
       loop_, cluster_, setting_.repository,
       [this, fresh](const Result<std::vector<Snapshot>>& all) {
         if (!all) return end(fail(all.error()));
         SnapshotControl control = fresh;
-        // The first repository has become the second, or the reverse.
-        const std::string other =
-            snapshot_control(
-                snapshot_actions(cluster_, !setting_.repository.second, kControlAction))
-                .series;
-        const bool swapped =
-            !all->empty() && all->back().run.series == other && other != control.series;
-        if (swapped) control.series = other;
         if (!all->empty() && all->back().run.series != control.series)
           control.state = SnapshotControl::State::kUnconfirmed;
-        // `kith snapshot off` has dropped the rules under which they were kept.
-        if ((choice_.default_keep || (swapped && !choice_.names_keep)) &&
-            std::ranges::any_of(
-                *all, [&](const Snapshot& one) { return one.run.series == control.series; })) {
+        // The rules under which they were kept are gone.
+        if (!choice_.names_keep && std::ranges::any_of(*all, [&](const Snapshot& one) {
+              return one.run.series == control.series;
+            })) {
           setting_.keep.all = true;
           notes_.emplace_back(
               "The repository has earlier snapshots of this cluster. None is removed until you run "
@@ -205,6 +218,8 @@ void SettingChange::look_for_snapshots() {
 
 void SettingChange::store(SnapshotControl control) {
   ++control.sequence;
+  if (!keys_.empty())
+    record_keys(cluster_, setting_.repository.second, setting_.repository_id, keys_);
   // The setting is last, because every host looks at once for what it makes due.
   const auto store_setting = guard_([this](const Status& postponed) {
     if (!postponed) return end(postponed);

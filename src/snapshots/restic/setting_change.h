@@ -24,11 +24,10 @@ void remove_snapshot_secrets(Cluster& cluster, bool second, uint64_t number,
 class SettingChange {
  public:
   struct Choice {
-    bool tries = true;          ///< false: nothing about the repository has changed
-    bool existing = false;      ///< a missing repository is an error
-    bool force = false;         ///< only this host has to reach it
-    bool default_keep = false;  ///< nobody has chosen the retention
-    bool names_keep = false;    ///< this change does
+    bool tries = true;        ///< false: nothing about the repository has changed
+    bool existing = false;    ///< a missing repository is an error
+    bool force = false;       ///< only this host has to reach it
+    bool names_keep = false;  ///< it sets the retention
   };
   /// With what a user should know. It may destroy the change.
   using Done = std::function<void(const Result<std::vector<std::string>>&)>;
@@ -42,6 +41,7 @@ class SettingChange {
   void open();
   void initialise();
   void ask_others();
+  void list_keys();
   void look_for_snapshots();
   void store(SnapshotControl control);
 
@@ -54,6 +54,7 @@ class SettingChange {
   Choice choice_;
   Done done_;
   bool created_ = false;
+  std::vector<std::string> keys_;
   std::vector<std::string> notes_;
   std::list<HttpCall> calls_;
   ResticRun run_;

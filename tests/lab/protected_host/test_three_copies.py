@@ -52,6 +52,9 @@ def the_standby_that_can_run_a_project_takes_over(lab):
     home.up("wiki", {"app": site(8001)})
     home.write("wiki/data/index.html", "first")
     home.protect("--copies 3")
+    home.run(nas, "ln -s wiki/data link")
+    home.write("first.env", f"RESTIC_REPOSITORY={home.folder}/link/backups\nRESTIC_PASSWORD=secret\n")
+    assert "data of a protected project" in home.refused(nas, "kith snapshot setup --env-file first.env --force")
     for unfit, fit in ((lab[1], lab[2]), (lab[2], lab[1])):
         wait_for(lambda: nas.kith.get("/kith/v1/hosts")[0]["protection"] == "protected", 180, "the failover is automatic", every=1)
         unfit.docker("run", "-d", "--name=squatter", "-p", "8001:8001", lab.image, "sleep", "9999")

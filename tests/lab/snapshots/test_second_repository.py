@@ -95,3 +95,8 @@ def each_has_its_own_retention_and_off_leaves_nothing_of_the_second(lab):
     book.run(home, f"kith snapshot setup --env-file {server.env_file('far')}")
     book.run(home, "kith snapshot restore book --undo --yes")
     book.check_and_write(home, "newest")
+    # No repository gets the rules of the one that it replaces, and both stay this cluster's.
+    book.run(home, "kith snapshot setup --keep last=1")
+    assert "None is removed" in book.run(home, f"kith snapshot setup --env-file {server.env_file('near')}")
+    said = book.run(home, f"kith snapshot setup --second --env-file {server.env_file('far')}")
+    assert "None is removed" in said and all(one["own"] for one in listed(book, home, "--second")), said
