@@ -494,7 +494,7 @@ def see_projects_at_home(home, browser):
     browser.wait_text(".verdict.good", "3 projects are up", 120)
     browser.wait_text(".verdict", "4 projects: 3 up, 1 stopped · 2 projects protected · 1 project not protected", 120)
     for text in ("db photos/db:16 running server photos/server:2.4 healthy", "player films/player:10.9 stopped",
-                 "s behind protected", "not protected exporter node-metrics:1.8 running", "--exclude /"):
+                 "synchronous protected", "not protected exporter node-metrics:1.8 running", "--exclude /"):
         browser.wait_text(".member", text, 60)
     browser.wait_text(".protection", "At home on nas Standby nuc")
     links = browser.js("[...document.querySelectorAll('a:not([href^=\"#/\"])')].map(link => link.href)")
@@ -513,6 +513,8 @@ def see_projects_at_home(home, browser):
     open_host(browser, "nas")
     browser.wait_text(".note", "metrics would stay down. 3 projects would move.")
     shoot_for_owner(browser, "what-if")
+    wait_for(lambda: any(re.search(r"^db\s+photos\s+\d+% CPU\s+[\d.]+\s\w+B$", text) for text in browser.texts(".consumer")), 30,
+             "what a project's database uses")
     browser.click("nav a", "Events")
     browser.wait_text(".events", "nas's projects")
     shoot_for_owner(browser, "events")
@@ -548,7 +550,7 @@ def fail_over_and_move_home(home, browser):
     home.cut_power(home.primary)
     browser.wait_text("h1", "1 of 4 projects is down", 180)
     browser.wait_text(".verdict", "4 projects: 1 down, 2 up, 1 stopped", 180)
-    browser.wait_text(".note", "Its projects run on nuc, with data from")  # uncounted, because one is stopped
+    browser.wait_text(".note", "Its projects run on nuc, and no commit was lost")  # uncounted, because one is stopped
     browser.wait_text(".note", "metrics is down, because it is not protected")
     browser.wait_text(".note", "after nas is back")
     browser.wait_text(".member", "server photos/server:2.4 healthy", 60)
@@ -566,7 +568,7 @@ def fail_over_and_move_home(home, browser):
     browser.wait_text(".protection", "At home on nas Standby nuc", 180)
     browser.wait_text(".verdict", "2 projects protected", 180)
     browser.click("nav a", "History")
-    wait_for(lambda: any(re.match(r"photos was down for .* s, and then ran on nuc\. It may have lost ", text)
+    wait_for(lambda: any(re.match(r"photos was down for .* s, and then ran on nuc\. It lost no commit\.", text)
                          for text in browser.texts(".incident li")), 60, "the failover is in the history")
     shoot_for_owner(browser, "history")
     browser.click("nav a", "Apps")
@@ -579,7 +581,7 @@ def leave_a_project_in_its_first_copy(home, browser):
     home.up("videos", {"app": homelab.site(8004, image="videos/app:3.1")})
     backlog = re.compile(r"videos .* first copy .* MB remain to be copied, which take about")
     wait_for(lambda: any(map(backlog.search, browser.texts(".member"))), 180, "the bytes and the time that are left", every=0.5)
-    browser.wait_text(".member", "s behind protected")
+    browser.wait_text(".member", "synchronous protected", 60)
     shoot_for_owner(browser, "syncing")
     home.cut_power(home.primary)
     browser.wait_text(".member", "down videos left on nas", 180)

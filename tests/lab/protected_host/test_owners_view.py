@@ -25,7 +25,7 @@ def the_reports_tell_of_a_failover_and_the_return(lab):
     nas, nuc, pi = lab
     home.up("wiki", {"app": site(8001), "cron": service("echo tick")})
     home.up("blog", {"app": site(8002)})
-    home.protect("--return-after 20s")
+    home.protect("--return-after 20s --no-sync")
     home.wait_protected(nas)
     assert "2 of h1, with 3 containers, on h1" in said(home, pi, "status")
     wait_for(lambda: re.search(r"wiki +up +protected +\d", said(home, pi, "status")), 30, "the witness shows the lag", every=1)
