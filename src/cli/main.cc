@@ -1091,8 +1091,8 @@ class CommandLine {
                               [&o] { return show_name(o.agent(), o.slot, o.network, o.shape()); });
     dns->add_option("NAME", o.slot, "Such as web, tasks.web, 2.web or web.NETWORK")->required();
     dns->add_option("--network", o.network, "On this network only");
-    CLI::App* history =
-        add_table(app_, "history", "List the last year's outages, with their causes", [&o] {
+    CLI::App* history = add_table(
+        app_, "history", "List the last year's outages, their causes and their total", [&o] {
           return o.updates ? show_update_history(o.agent(), o.shape())
                            : show_history(o.agent(), o.stack.name, o.since, o.shape());
         });

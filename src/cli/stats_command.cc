@@ -71,7 +71,7 @@ std::string usage_table(const Json& stats, Format format) {
   return tops.empty() ? "No container runs on the hosts that have answered.\n" : table.text();
 }
 
-/// False if nothing has that name.
+/// Keeps a project, a service or a host's services. False if nothing has that name.
 bool select(Json& stats, const std::string& name) {
   const auto keep = [&](const char* key, const auto& wanted) {
     Json kept = Json::array();
@@ -81,6 +81,12 @@ bool select(Json& stats, const std::string& name) {
   keep("projects", [&](const Json& one) { return text(one, "name") == name; });
   const char* key = stats["projects"].empty() ? "name" : "project";
   keep("services", [&](const Json& one) { return text(one, key) == name; });
+  for (const Json& host : list_at(stats, "hosts"))
+    if (text(host, "name") == name && stats["services"].empty()) {
+      stats["services"] = at(host, "services");
+      for (Json& one : stats["services"]) one["hosts"] = Json::array({name});
+      return true;
+    }
   return !stats["services"].empty();
 }
 

@@ -76,6 +76,7 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
   std::vector<const Json*> shown;
   size_t at_risk = 0;
   size_t unsure = 0;
+  size_t thinned = 0;
   bool known = false;
   for (const std::string_view survival : {"no", "loses_data", "unknown", "degraded", "yes"})
     for (const Json& service : services) {
@@ -86,8 +87,12 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
       const bool risk = survival != "degraded" && survival != "yes";
       if (risk) ++at_risk;
       if (survival == "unknown") ++unsure;
+      const bool displaced =
+          survival == "degraded" && field(service, {"would_be_displaced"}) == true;
+      if (displaced) ++thinned;
       if (verbose ? survival != "yes"
-                  : risk && shown.size() < kMaxRisksShown && !risk_is_told(service, view))
+                  : (risk || displaced) && shown.size() < kMaxRisksShown &&
+                        !risk_is_told(service, view))
         shown.push_back(&service);
     }
   if (!known) return;
@@ -98,7 +103,11 @@ void print_survival(const Json& services, const Json& nodes, const CauseView& vi
       : at_risk == unsure ? counted(unsure, "service") + " may not" + loss
                           : counted(at_risk - unsure, "service") + " would not" + loss +
                                 (unsure == 0 ? "" : ", and " + std::to_string(unsure) + " may not");
-  print_field("Failover", summary + (shown.size() < at_risk ? ". --verbose lists all" : ""));
+  print_field("Failover", summary +
+                              (thinned == 0 ? ""
+                                            : "; " + counted(thinned, "service") +
+                                                  " would lose replicas to more important ones") +
+                              (shown.size() < at_risk + thinned ? ". --verbose lists all" : ""));
   if (shown.empty()) return;
   Table table({"SERVICE", "NEEDS", "REASON"});
   for (const Json* service : shown)

@@ -325,8 +325,11 @@ Forecasts forecast_services(const FailoverInput& input) {
       ServiceForecast& worst = out[name];
       const Survival survival = one.survival;
       one.host = host;
-      if (one.reason.code == ReasonCode::kDisplaced)
-        displacements.try_emplace(name, one.sentence());
+      for (const TaskFate& fate : fates[name])
+        if (fate.reason.code == ReasonCode::kDisplaced)
+          displacements.try_emplace(
+              name, ServiceForecast{.host = one.host, .slot = fate.slot, .reason = fate.reason}
+                        .sentence());
       if (survival > worst.survival) worst = std::move(one);
       if (survival == worst.survival && survival != Survival::kYes)
         worst.critical_hosts.emplace_back(host);

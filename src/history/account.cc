@@ -93,7 +93,7 @@ std::optional<Account> read_account(const Json& json, const NodeId& witness) {
               .reach = static_cast<uint32_t>(number("reach").value_or(0)),
               .side = NodeId::from_hex(text_of(member(json, "side"))).value_or(witness)};
   out.cause = stored_choice(member(json, "cause"), Cause::kAllDown, Cause::kHostDown);
-  out.action = stored_choice(member(json, "action"), Action::kRestore, Action::kNone);
+  out.action = stored_choice(member(json, "action"), Action::kDisplacement, Action::kNone);
   out.operation = static_cast<uint32_t>(number("operation").value_or(0));
   out.timed = number("timed") == 1;
   if (const Json* outages = member(json, "outages"); outages != nullptr && outages->is_array())

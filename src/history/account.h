@@ -38,8 +38,9 @@ enum class Cause : uint8_t {
   kAllDown,  ///< the host has booted, and no other one had missed it. It begins with that start.
 };
 
-/// What a kMove was for. If accounts differ, the later one counts. The numbers are stored.
-enum class Action : uint8_t { kNone, kWayHome, kDrain, kMove, kDrill, kRestore };
+/// What a kMove was for, or the kind of a kUnfit. If accounts differ, the later one counts. The
+/// numbers are stored.
+enum class Action : uint8_t { kNone, kWayHome, kDrain, kMove, kDrill, kRestore, kDisplacement };
 
 /// The command by which a user has started a workload on other data. The numbers are stored.
 enum class StartedBy : uint8_t { kNone, kOnCopy, kAlone, kRestore };

@@ -27,13 +27,14 @@ constexpr std::array<CodeAndWords, 8> kCauseWords = {{
     {"all_down", " started again after no host had been up for an unknown time, as in a power cut"},
 }};
 /// In the order of Action.
-constexpr std::array<CodeAndWords, 6> kActionWords = {{
+constexpr std::array<CodeAndWords, 7> kActionWords = {{
     {nullptr, "A move"},
     {"way_home", "The way home"},
     {"drain", "A drain"},
     {"move", "A user's move"},
     {"drill", "A drill"},
     {"restore", "A restore"},
+    {"displacement", "A more important service took the room of containers on "},
 }};
 /// In the order of StartedBy.
 constexpr std::array<CodeAndWords, 4> kStartWords = {{
@@ -203,6 +204,8 @@ std::vector<Entry> entries_of(std::vector<Account> incidents) {
 
 std::string opening_of(const Entry& entry) {
   const Account& first = entry.first();
+  if (first.cause == Cause::kUnfit && first.action == Action::kDisplacement)
+    return words_of(kActionWords, first.action).words + first.name;
   if (first.cause != Cause::kMove || (first.action == Action::kNone && !entry.is_undone())) {
     const std::string story = words_of(kCauseWords, first.cause).words;
     return story.ends_with(' ') ? story + first.name : first.name + story;

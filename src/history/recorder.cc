@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -317,22 +318,22 @@ Account* Recorder::cause_of_stop(const NodeId& host, const std::string& key, int
       return while_down(last);
   }
   // Its room has gone to something that an incident had stopped.
-  const auto has_displaced_it = [&](const Account& one) {
-    return one.host != host && std::ranges::any_of(one.outages, [&](const auto& outage) {
-             return outage.first != key && outage.second.began <= stopped &&
-                    !has_ended_before(outage.second, stopped);
-           });
-  };
-  if (const auto account = std::find_if(own_.rbegin(), own_.rend(), has_displaced_it);
-      workload.displaced && account != own_.rend())
-    return &*account;
+  for (Account& one : std::views::reverse(own_))
+    for (const std::string& rival : workload.displaced_by)
+      if (const auto outage = one.outages.find(rival); outage != one.outages.end() &&
+                                                       outage->second.began <= stopped &&
+                                                       !has_ended_before(outage->second, stopped))
+        return &one;
   // A move that is undone, or a drain that finds no other host, never has a task that names it.
   const bool drained = sight.hosts.at(host).drained;
-  std::optional<Cause> cause = workload.displaced ? Cause::kMove : workload.stopping;
+  std::optional<Cause> cause = workload.stopping;
   if (!cause && sight.hosts.at(host).name == workload.moved.from)
     cause = cause_of(workload.moved.cause);
   Action action = cause == Cause::kMove ? workload.action : Action::kNone;
   const uint32_t operation = action == Action::kNone ? 0 : workload.operation;
+  if (!workload.displaced_by.empty() ||
+      (cause && workload.moved.cause == MoveCause::kDisplaced && !workload.stopping))
+    cause = Cause::kUnfit, action = Action::kDisplacement;
   if (drained && cause != Cause::kUnfit)
     cause = Cause::kMove, action = std::max(action, Action::kDrain);
   if (!cause || stopped <= sight.now - kToMoveMs) return nullptr;

@@ -31,8 +31,8 @@ struct Sight {
     bool unreachable = false;  ///< its floating address is still that of a silent host
     int64_t answers_for = 0;   ///< from the moment that it is told to stop
     bool on_trial = false;     ///< all its containers run, but one has yet to pass a health check
-    bool displaced = false;    ///< it waits for room that a more important task has taken
-    bool troubled = false;     ///< its host cannot bring it up
+    std::vector<std::string> displaced_by = {};  ///< the more important services that have its room
+    bool troubled = false;                       ///< its host cannot bring it up
     /// By host: its data or its Docker has been out of order there since then.
     std::map<NodeId, int64_t> failed = {};
     std::optional<Cause> stopping = {};  ///< kith is stopping it, for a handover or a restore

@@ -426,8 +426,8 @@ void HistorySight::see_service(history::Sight& sight, const ServiceDoc& service)
     return;
   if (const auto host = last != nullptr && !present(*last) ? find_node(in_.work.view(), last->node)
                                                            : std::nullopt)
-    whole.displaced =
-        !outranked_on(*host, service, last->slot, in_.work.view(), in_.work.assignment()).empty();
+    whole.displaced_by =
+        outranked_on(*host, service, last->slot, in_.work.view(), in_.work.assignment());
   if (stopping != nullptr)
     whole.answers_for = ReconcileConfig{}.stop_lead / std::chrono::milliseconds(1);
   const auto add = [&](const std::string& key, const std::string& member,

@@ -42,6 +42,7 @@ def stats_add_up_projects_and_services_and_name_a_silent_host(lab):
     table = first.cli("stats")
     assert re.search(r"^wiki +[\d.]+% +4\d.\d MB +2 +h1\n  db ", table, re.M) and "MEMORY FREE" in table, table
     assert [*by_name(stats(first, "wiki")["services"])] == ["db", "app"]
+    assert sorted(by_name(stats(first, "h2")["services"])) == ["busy", "web"]
     assert "no project or service 'wik'" in first.cli("stats", "wik", check=False).stderr
     metrics = second.kith.raw("GET", "/metrics")[1].decode()
     assert float(re.search(r'kith_service_memory_bytes{project="wiki",service="db",node="h1"} (\S+)', metrics)[1]) > 40 * MB
@@ -99,6 +100,16 @@ def an_important_service_displaces_others_which_return_with_their_data(lab):
     assert slots(lab, "proxy") == {1: ["h3"]}
 
 
+@case(hosts=2, seconds=120)
+def status_names_a_service_that_would_lose_a_replica_to_a_more_important_one(lab):
+    share = ("--reserve-memory", str(int(lab[0].engine.get("/info")["MemTotal"] * 0.4)))
+    create(lab[0], "db", 1, options=(*share, "--label", "io.kith.priority=10"))
+    create(lab[0], "encoder", 3, options=share)
+    wait_each_once(lab, "encoder", 3, 60)
+    wait_for(lambda: re.search(r"1 service would lose replicas.*encoder .*stops on h\d for db", lab[0].cli("status", check=False).stdout, re.S),
+             30, "status says so", every=1)
+
+
 @case(hosts=1, seconds=300)
 def only_a_task_that_really_starts_displaces_and_small_ones_do_not_wait_for_it(lab):
     host = lab[0]
@@ -129,6 +140,7 @@ def only_a_task_that_really_starts_displaces_and_small_ones_do_not_wait_for_it(l
     wait_for(lambda: slots(lab, "dns") and containers(lab, "dns") != crashed, 30, "dns restarts")
     assert slots(lab, "wiki") and not slots(lab, "db")
     wait_for(lambda: slots(lab, "db") and not slots(lab, "wiki"), 90, "db has the room")
+    wait_for(lambda: "A more important service took the room" in host.cli("history", "wiki"), 30, "the history says why", every=1)
 
 
 @case(hosts=3, engine="28", patient=True, seconds=300)
