@@ -507,7 +507,8 @@ class CommandLine {
     protect
         ->add_option(
             "--failover", flags.failover,
-            "The default, auto, is automatic with three or more hosts, and manual with two")
+            "majority, eager, manual, or the default, auto: manual with two hosts, else automatic")
+        ->option_text("POLICY")
         ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
     protect
         ->add_flag("--sync{true},--no-sync{false}", flags.sync,

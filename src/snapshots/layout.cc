@@ -5,6 +5,7 @@
 
 #include "snapshots/json.h"
 #include "state/in_place.h"
+#include "state/json_read.h"
 
 namespace kith {
 namespace {

@@ -13,8 +13,8 @@ RENAMED = {"FaultAnswer": "Cause", "SymptomAnswer": "Symptom", "EventRow": "Clus
 ONLY_FOR_COMMANDS = {"EventAnswer", "ConflictAnswer", "KeptCopyAnswer", "PruneRequest", "KeptRow", "PruneList"}
 # The other answers are written key by key in these files.
 WRITERS = {
-    "Host Service Task AnonymousVolume State Risk ServiceDetail Fate Share": ["dashboard/page_json.cc"],
-    "HostUsage": ["dashboard/page_json.cc", "dashboard/host_survey.cc"],
+    "Host Service Task AnonymousVolume State Risk ServiceDetail Fate": ["dashboard/page_json.cc"],
+    "HostUsage Share Consumption Stats": ["api/usage/usage_api.cc"],
     "Unattended Snapshot Schedule Run": ["api/health/unattended.cc", "api/schedules/schedule_status.cc"],
     "StoredSnapshot": ["api/snapshots/snapshots_api.cc"],
     "Kept": ["dashboard/kept_list.cc"],

@@ -176,6 +176,7 @@ TEST_CASE_FIXTURE(Failing,
   }
   SUBCASE("the owner then stops the rest of the project") {
     Inspected& other = docker.containers["b"] = seen("b", State::kExited);
+    other.name = "b";
     other.was_stopped = true;
     one.finished = {2000}, other.finished = {1000};
     CHECK(after(1) != "");

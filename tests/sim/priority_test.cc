@@ -9,7 +9,7 @@ void run_on(World& world, const std::string& spec, const std::string& name, size
   std::string preferring = spec;
   preferring.insert(preferring.find("\"io.kith.priority\""),
                     R"("io.kith.prefer":"node.hostname==)" + world.host(host).name() + "\",");
-  REQUIRE(world.ask(host, CreateService{name == "stored" ? spec : preferring}).result);
+  REQUIRE(world.ask(host, CreateService{preferring}).result);
   within(world, 10s, name + " runs", [&] {
     return world.running()[{name, 1, {}}] == std::vector{host};
   });

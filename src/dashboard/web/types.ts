@@ -300,10 +300,27 @@ export type Fate = {
 };
 
 export type Share = { used: number; total: number };
-export type HostUsage = { id: string; name: string; cpu: Share | null; memory: Share | null; disk: Share | null; error?: string };
-export type Consumption = { name: string; project?: string; hosts?: string[]; cpu_cores: number | null; memory_bytes: number | null };
+export type HostUsage = {
+  id: string;
+  name: string;
+  cpu: Share | null;
+  memory: Share | null;
+  disk: Share | null;
+  error?: string;
+};
+export type Consumption = {
+  name: string;
+  project?: string;
+  hosts?: string[];
+  cpu_cores: number | null;
+  memory_bytes: number | null;
+};
 /** Its lists of projects and services begin with the largest use of memory. */
-export type Stats = { hosts: (HostUsage & { services: Consumption[] })[]; projects: Consumption[]; services: Consumption[] };
+export type Stats = {
+  hosts: (HostUsage & { services: Consumption[] })[];
+  projects: Consumption[];
+  services: Consumption[];
+};
 
 export type VolumeRow = {
   name: string;

@@ -106,8 +106,8 @@ def status_names_a_service_that_would_lose_a_replica_to_a_more_important_one(lab
     create(lab[0], "db", 1, options=(*share, "--label", "io.kith.priority=10"))
     create(lab[0], "encoder", 3, options=share)
     wait_each_once(lab, "encoder", 3, 60)
-    wait_for(lambda: re.search(r"1 service would lose replicas.*encoder .*stops on h\d for db", lab[0].cli("status", check=False).stdout, re.S),
-             30, "status says so", every=1)
+    told = re.compile(r"1 service would lose replicas.*encoder .*stops on h\d for db", re.S)
+    wait_for(lambda: told.search(lab[0].cli("status", check=False).stdout), 30, "status says so", every=1)
 
 
 @case(hosts=1, seconds=300)
@@ -151,7 +151,8 @@ def a_service_goes_straight_to_a_host_with_its_cdi_device(lab):
     fitted.path("/run/cdi/amd.json").write_text(json.dumps({"cdiVersion": "0.6.0", "kind": "amd.com/gpu",
                                                             "devices": [{"name": "all", "containerEdits": edits}]}))
     wait_for(lambda: fitted.engine.get("/info").get("DiscoveredDevices"), 30, "Docker has read the CDI file")
-    request = ("--label", "io.kith.device-requests=" + json.dumps([{"Driver": "cdi", "DeviceIDs": ["amd.com/gpu=all"], "Capabilities": [[]]}]))
+    device = {"Driver": "cdi", "DeviceIDs": ["amd.com/gpu=all"], "Capabilities": [[]]}
+    request = ("--label", "io.kith.device-requests=" + json.dumps([device]))
     create(lab[0], "films", 3, options=request)
     create(lab[0], "photos", 1, options=(*request, "--mount", "type=volume,source=photos,target=/data"))
     wait_for(lambda: slots(lab, "films") == dict.fromkeys((1, 2, 3), ["h3"]) and slots(lab, "photos") == {1: ["h3"]}, 90, "all run on h3")

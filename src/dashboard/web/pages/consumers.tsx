@@ -8,12 +8,14 @@ const byMemory = (a: Consumption, b: Consumption) => (b.memory_bytes ?? 0) - (a.
 
 /** Each project with its services below it, and each service of no project. */
 function clusterRows({ projects, services }: Stats): Row[] {
-  return [...projects, ...services.filter((one) => !one.project)].sort(byMemory).flatMap((top) => [
-    { ...top, inner: false },
-    ...services
-      .filter((one) => top.project === undefined && one.project === top.name)
-      .map((one) => ({ ...one, inner: true })),
-  ]);
+  return [...projects, ...services.filter((one) => !one.project)]
+    .sort(byMemory)
+    .flatMap((top) => [
+      { ...top, inner: false },
+      ...services
+        .filter((one) => top.project === undefined && one.project === top.name)
+        .map((one) => ({ ...one, inner: true })),
+    ]);
 }
 
 /** What uses the processors and the memory of one host, or of all. */
