@@ -113,11 +113,22 @@ class Browser:
                 one => !one.disabled && [one.innerText.trim(), one.ariaLabel].includes({json.dumps(text)}));
             one?.scrollIntoView({{block: "center"}});
             const box = one?.getBoundingClientRect();
+            if (one) addEventListener("click", event => {{
+                window.missed = !one.contains(event.target);
+                if (window.missed) event.preventDefault(), event.stopPropagation();
+            }}, {{capture: true, once: true}});
             return box && {{x: box.x + box.width / 2, y: box.y + box.height / 2}};
         }})()"""
-        point = wait_for(lambda: self.js(find), 30, f"{selector} {text!r} is there", every=0.2)
-        for kind in ("mousePressed", "mouseReleased"):
-            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **point)
+
+        def hit() -> bool:
+            """An answer that arrives meanwhile can move it away from under the pointer."""
+            if not (point := self.js(find)):
+                return False
+            for kind in ("mousePressed", "mouseReleased"):
+                self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **point)
+            return not self.js("window.missed")
+
+        wait_for(hit, 30, f"a click on {selector} {text!r}", every=0.2)
 
     def press(self, *keys: str) -> None:
         """Characters, or names in KEY_CODES."""

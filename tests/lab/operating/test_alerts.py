@@ -8,7 +8,7 @@ from pathlib import Path
 import outside
 import versions
 from cases import case, create
-from copies import wait_standby
+from copies import metric, wait_standby
 from homelab import Homelab, site
 from lab import wait_for
 from notebook import Notebook
@@ -57,6 +57,7 @@ def a_power_cut_of_the_sender_gives_one_message_and_one_recovery(lab):
     for target in (second, first) if primary is first else (first,):  # planned moves send nothing
         target.cli("move", "db.1", target.name, timeout=120)
         wait_standby(target)
+    wait_for(lambda: metric(second, "kith_project_synchronous") == 1, 120, "db is synchronous after its move", every=0.5)
 
     first.power_off()
     phone.expect(f"] {first.name} is down", f"db failed over from {first.name} to {second.name}", "no commit was lost",

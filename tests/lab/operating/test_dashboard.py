@@ -255,7 +255,7 @@ def protect_blog(lab, browser):
     shoot(browser, "project-copying")
     assert protect.wait(180) == 0
     browser.wait_text(".verdict.good", "1 project protected")
-    wait_for(lambda: re.match(r"Primary nas Standby nuc Lag \d+ s Last drill never", browser.texts(".protection")[0]), 30, "the figures")
+    browser.wait_text(".protection", "Primary nas Standby nuc Lag synchronous Last drill never", 90)
     links = browser.js("[...document.querySelectorAll('.address a')].map(link => link.href)")
     assert links == [f"http://{address}/", f"http://{nas.address}:8123/"], links
 
