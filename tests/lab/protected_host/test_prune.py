@@ -42,8 +42,11 @@ def a_prune_removes_only_what_exists_elsewhere_or_is_named(lab):
     assert "There is no kept data" in home.run(nas, "kith volume prune")
     assert "notes_rows is not kept data" in home.refused(nas, "kith volume prune --yes notes_rows")
 
+    then = home.run(nas, "date -u +%FT%TZ").strip()
     home.run(nas, "sed -i s/red/blue/ shared.env")
-    wait_for(lambda: kept(nas), 60, "the standby keeps the file from before", every=0.5)
+    home.wait_protected(nas)
+    home.run(nas, f"kith snapshot restore wiki --at {then} --path $PWD/shared.env --into before")
+    assert "red" in home.run(nas, "grep -rh COLOUR before") and not kept(nas)
     assert home.run(nas, "kith conflicts").startswith("No conflicts.")
 
     home.compose("notes", "down -v")

@@ -1,10 +1,17 @@
 """`kith protect --all --copies 3`."""
 
+import time
+
 import homelab
 from cases import case
 from home_projects import HOME
 from homelab import Homelab, site
 from polling import wait_for
+
+
+def has_settled(host):
+    sync = next(one for one in host.kith.get("/kith/v1/projects") if one["name"] == "wiki")["sync"]
+    return sync["synchronous"] and sync["since_ms"] < 1000 * (time.time() - 5)
 
 
 def standbys(host):
@@ -60,6 +67,7 @@ def the_standby_that_can_run_a_project_takes_over(lab):
         unfit.docker("run", "-d", "--name=squatter", "-p", "8001:8001", lab.image, "sleep", "9999")
         wait_for(lambda: f"a failover to {unfit.name} would leave wiki" in nas.cli("status", check=False).stdout, 90,
                  "status names the standby", every=2)
+        wait_for(lambda: all(has_settled(host) for host in lab), 120, "all know that both standbys have every commit", every=1)
         home.cut_power(nas)
         wait_for(lambda: "wiki-app-1" in homelab.running(fit), 90, f"{fit.name} takes over", every=1)
         home.wait_page(8001, "first")
