@@ -309,6 +309,7 @@ class MovePlanner {
 
   /// Data that only the present host's tasks mount. Null if there is none.
   const StorageNeed* host_data_left() const {
+    if (group_.empty()) return nullptr;
     const auto from = starts_on();
     for (const StorageUnit& unit : group_)
       for (const StorageNeed& need : unit.service->needs->of_hosts)

@@ -16,6 +16,7 @@ QUICK = (
     "compose: a project keeps its names",
     "data: secrets and configs reach the containers",
     "update: a bad update goes back by itself",
+    "update: work moves when somebody asks for it",
     # network
     "dns: a restart of the agent denies nothing",
     "encryption: a banned host",
