@@ -96,8 +96,10 @@ Status Round::keep(const Op& op) {
 
 /// The next connection then compares the whole tree.
 Status Round::note_dispute(size_t index, Status status) {
-  if (!status && status.error().code == ErrorCode::kConflict && parts_[index].own_changes)
-    ++bases_.trackers[index]->disputes;
+  if (status || status.error().code != ErrorCode::kConflict) return status;
+  if (parts_[index].own_changes) ++bases_.trackers[index]->disputes;
+  // No event tells of a change through a hard link outside the copy, as when a restore point goes.
+  bases_.trackers[index]->changes.suspect_all();
   return status;
 }
 
