@@ -54,7 +54,9 @@ void Ailments::update(const std::map<std::string, Inspected>& containers, Instan
       recovers_at_[id] = kNever;
     else if (const auto at = recovers_at_.find(id); at != recovers_at_.end())
       at->second = std::min(at->second, now + kRecoveredAfter);
-    if (one.active() && one.health == Health::kUnhealthy) unhealthy_[one.name] = kNever;
+    // Docker calls a paused container unhealthy.
+    if (one.active() && !one.paused && one.health == Health::kUnhealthy)
+      unhealthy_[one.name] = kNever;
   }
   for (auto& [name, until] : unhealthy_) {
     const auto runs = std::ranges::find_if(containers, [&, &wanted = name](const auto& one) {
@@ -76,7 +78,7 @@ void Ailments::update(const std::map<std::string, Inspected>& containers, Instan
 }
 
 std::optional<Ailment> Ailments::of(const Inspected& container) const {
-  if (!container.active()) return Ailment::kStopped;
+  if (!container.active() || container.paused) return Ailment::kStopped;
   if (recovers_at_.contains(container.id)) return Ailment::kRestarting;
   if (container.health == Health::kUnhealthy || unhealthy_.contains(container.name))
     return Ailment::kUnhealthy;
@@ -134,6 +136,7 @@ std::map<std::string, std::string> Ailments::failures(std::span<const Container>
 }
 
 bool Ailments::is_unproven(const Inspected& container, bool before) const {
+  if (container.paused) return before;
   if (container.active()) return of(container) || container.health == Health::kStarting;
   // A one-off, such as a migration, can be done before the check of its image has run.
   const bool done = container.state == Inspected::State::kExited && container.exit_code == 0 &&

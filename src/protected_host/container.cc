@@ -97,6 +97,7 @@ class InspectionReader {
                  : status == "restarting"                    ? kRestarting
                  : status == "running" || status == "paused" ? kRunning
                                                              : kExited;
+    out_.paused = status == "paused";
     const std::string health = text_at(field(state, {"Health"}), "Status");
     out_.health = health == "starting"    ? Health::kStarting
                   : health == "unhealthy" ? Health::kUnhealthy

@@ -87,6 +87,7 @@ struct Inspected : Container {
   bool out_of_memory = false;  ///< the kernel has killed a process of it in its last run
   int64_t restart_count = 0;   ///< by its restart policy, since anyone else has started it
   WallTime finished = {};
+  bool paused = false;  ///< by `docker pause`
 
   [[nodiscard]] bool recordable() const { return kind <= Kind::kLoose; }
   [[nodiscard]] bool active() const {

@@ -24,7 +24,8 @@ using UnitGoal = protected_host::UnitOrder::Goal;
 
 constexpr const char* kOwnerEvents =
     R"({"event":["create","start","stop","die","destroy","rename","update","health_status","connect",)"
-    R"("disconnect","tag","untag","pull","import","load","delete","reload","kill","oom"]})";
+    R"("disconnect","tag","untag","pull","import","load","delete","reload","kill","oom","pause",)"
+    R"("unpause"]})";
 /// Docker's events come in bursts.
 constexpr Duration kEventsSettle = std::chrono::milliseconds(100);
 /// A temporary file in a parent folder is gone again after this, and needs no copy.

@@ -438,6 +438,10 @@ def a_crash_loop_and_a_failover_are_reported_and_a_stop_is_no_fault(lab):
     home.compose("wiki", "stop cron")
     wait_for(lambda: "Not running: wiki-cron-1" in home.run(nuc, "kith status"), 30, "status names the stopped container")
     assert not nas.kith.get("/kith/v1/faults")
+    home.compose("wiki", "pause app db")
+    wait_for(lambda: re.search(r"wiki +stopped", home.run(nuc, "kith status")), 30, "a paused project is not up")
+    home.compose("wiki", "unpause app db")
+    wait_for(lambda: re.search(r"wiki +up", home.run(nuc, "kith status")), 30, "it is up again")
 
     home.run(nas, "touch wiki/data/broken; docker restart wiki-db-1")
     wait_for(lambda: "wiki-db-1 keeps restarting" in home.refused(nuc, "kith doctor"), 60, "doctor names the crash loop", every=1)
