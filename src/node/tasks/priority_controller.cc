@@ -61,7 +61,14 @@ Result<Reason> PriorityController::hold_start(StartTask& start) {
   if (node == nullptr) return Reason{};
   const std::vector<Occupant> started = occupants(Tasks::kStarted);
   std::vector<Occupant> all = occupants(Tasks::kStaying);
-  if (std::ranges::count(all, start.slot, &Occupant::slot) == 0) return Reason{};
+  if (std::ranges::count(all, start.slot, &Occupant::slot) == 0) {
+    // It may have just been scaled away, and must not start for that.
+    const auto service = ctx_.catalog.services().find(start.slot.service);
+    if (service == ctx_.catalog.services().end() || !takes_room(service->second->spec))
+      return Reason{};
+    all.emplace_back(start.slot, *service->second, service->second->generation,
+                     WallTime{INT64_MAX});
+  }
   // Another start that is held takes no room yet.
   NodeUse use;
   for (const Occupant& one : started) charge(use, one.demand, one.slot);

@@ -58,11 +58,12 @@ def outage(side):
     if isinstance(side, Kith):
         first, second = side.hosts
         wait_for(lambda: down(first, second.name) and down(second, first.name), 60, "each host is alone", every=0.5)
-        wait_for(lambda: all(host.engine.running("home_slow") for host in side.hosts), 60, "a service has failed over", every=0.5)
+        wait_for(lambda: all(host.engine.running("home_cache") == 2 for host in side.hosts), 60, "a service has failed over", every=0.5)
+        assert sum(host.engine.running("home_slow") for host in side.hosts) == 1, "it waits for the data in its anonymous volume"
     for host in side.hosts:
         side.lab.heal(host.name)
     if isinstance(side, Kith):
-        wait_for(lambda: views_agree(side.hosts) and side.count("home_slow") == "1", 90, "the hosts are one cluster again", every=0.5)
+        wait_for(lambda: views_agree(side.hosts) and side.count("home_cache") == "2", 90, "the hosts are one cluster again", every=0.5)
 
 
 ACTIONS = {rows.UP: up, rows.UPDATE: update, rows.REBOOT: reboot, rows.DOCKER_RESTART: restart_docker, rows.OUTAGE: outage}

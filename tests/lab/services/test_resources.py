@@ -137,7 +137,7 @@ def only_a_task_that_really_starts_displaces_and_small_ones_do_not_wait_for_it(l
     wait_for(lambda: not wiki_stays(), 60, "wiki is told to stop")
     crashed = containers(lab, "dns")
     host.docker("kill", host.engine.containers("dns")[0]["Id"])
-    wait_for(lambda: slots(lab, "dns") and containers(lab, "dns") != crashed, 30, "dns restarts")
+    wait_for(lambda: set(containers(lab, "dns")) - set(crashed), 30, "dns restarts")
     assert slots(lab, "wiki") and not slots(lab, "db")
     wait_for(lambda: slots(lab, "db") and not slots(lab, "wiki"), 90, "db has the room")
     wait_for(lambda: "A more important service took the room" in host.cli("history", "wiki"), 30, "the history says why", every=1)
