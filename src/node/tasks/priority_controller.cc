@@ -37,7 +37,14 @@ void PriorityController::amend(Situation& situation) const {
   if (node == nullptr) return;
   const Priorities priorities(ctx_.work.view().services);
   const std::vector<Occupant> here = occupants(Tasks::kStaying);
+  // Placement may have yet to see an update that changes who is more important.
+  const bool current = std::ranges::all_of(ctx_.work.view().services, [&](const ServiceDoc& doc) {
+    const auto newest = ctx_.catalog.services().find(doc.name);
+    return newest == ctx_.catalog.services().end() ||
+           newest->second->spec.priority == doc.spec.priority;
+  });
   for (const auto& [slot, rival] : displaced_on(*node, here, priorities)) {
+    if (!current) break;
     SlotFacts& facts = situation.slots[slot];
     facts.evicted = true;
     facts.displaced_by = rival;
@@ -69,21 +76,27 @@ Result<Reason> PriorityController::hold_start(StartTask& start) {
     all.emplace_back(start.slot, *service->second, service->second->generation,
                      WallTime{INT64_MAX});
   }
-  // Another start that is held takes no room yet.
-  NodeUse use;
-  for (const Occupant& one : started) charge(use, one.demand, one.slot);
-  std::erase_if(all, [&](const Occupant& one) {
-    return one.slot != start.slot && (std::ranges::count(started, one.slot, &Occupant::slot) != 0 ||
-                                      lacks(*node, use, one.demand, one.slot) != Lack::kNothing);
+  const auto displaced = displaced_on(*node, all, Priorities(ctx_.work.view().services));
+  const auto waits_for = [&](const std::string& what) {
+    return Reason{ReasonCode::kAwaitingRoom, start.slot, node->name, {what}};
+  };
+  if (displaced.contains(start.slot)) return waits_for(displaced.at(start.slot));
+  const auto leaving = std::ranges::find_if(started, [&](const Occupant& one) {
+    return displaced.contains(one.slot) || std::ranges::count(all, one.slot, &Occupant::slot) == 0;
   });
-  all.insert(all.end(), started.begin(), started.end());
-  const auto in_the_way = displaced_on(*node, all, Priorities(ctx_.work.view().services));
-  if (in_the_way.empty()) return Reason{};
-  const auto& [slot, rival] = *in_the_way.begin();
-  return Reason{ReasonCode::kAwaitingRoom,
-                start.slot,
-                node->name,
-                {slot == start.slot ? rival : slot.text()}};
+  if (leaving == started.end()) return Reason{};
+  NodeUse taken;
+  for (const Occupant& one : started)
+    if (one.slot != start.slot) charge(taken, one.demand, one.slot);
+  // Another start takes room too, unless it is held.
+  NodeUse use = taken;
+  for (const Occupant& one : all)
+    if (one.slot != start.slot && std::ranges::count(started, one.slot, &Occupant::slot) == 0 &&
+        lacks(*node, taken, one.demand, one.slot) == Lack::kNothing)
+      charge(use, one.demand, one.slot);
+  const Demand& demand = std::ranges::find(all, start.slot, &Occupant::slot)->demand;
+  return lacks(*node, use, demand, start.slot) == Lack::kNothing ? Reason{}
+                                                                 : waits_for(leaving->slot.text());
 }
 
 }  // namespace kith
