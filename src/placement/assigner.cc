@@ -253,8 +253,14 @@ void Assigner::place_over_others(const ServiceDoc& doc, const Priorities& priori
       discharge(out.use[slot->at_node], Demand(other->spec), slot->slot);
       taken.push_back(slot->at_node);
     }
-    for (SlotTarget& slot : slots) slot.waiting = Waiting::kNo;
-    place_among(eligibility.of(doc.spec), false, doc, slots);
+    // Less important tasks may have taken a host that is held down as their last resort.
+    const Candidates& candidates = eligibility.of(doc.spec);
+    const auto more = candidates.with_held_down();
+    for (const Candidates* among : {&candidates, more ? &*more : nullptr}) {
+      if (among == nullptr || std::ranges::none_of(slots, waits)) continue;
+      for (SlotTarget& slot : slots) slot.waiting = Waiting::kNo;
+      place_among(*among, false, doc, slots);
+    }
   }
   for (auto left_out = steps.begin(); left_out != step; ++left_out)
     for (const auto& [other, slot] : left_out->second)

@@ -24,14 +24,23 @@ class PriorityChecker final : public Checker {
   PriorityChecker() : Checker("priorities") {}
 
   void said(World& world, size_t host, const ClusterEvent& event) override {
+    if (event.type == "service" && world.host(host).agent_up())
+      if (const ServiceSpec* spec = spec_in(world.host(host).node(), event.name))
+        told_[{host, event.name}] = spec->priority;
     const size_t end = event.text.find(" is more important");
     if (event.action != "stop" || end == std::string::npos || !world.host(host).agent_up()) return;
     const size_t begin = event.text.rfind(' ', end - 1) + 1;
     const Node& node = world.host(host).node();
-    const ServiceSpec* rival = spec_in(node, event.text.substr(begin, end - begin));
-    const ServiceSpec* own = spec_in(node, event.name.substr(0, event.name.find('.')));
+    const std::pair winner(host, event.text.substr(begin, end - begin));
+    const std::pair loser(host, event.name.substr(0, event.name.find('.')));
+    const ServiceSpec* rival = spec_in(node, winner.second);
+    const ServiceSpec* own = spec_in(node, loser.second);
+    // The same step may bring an update after the stop.
+    const bool was_so =
+        told_.contains(winner) && told_.contains(loser) && told_[winner] > told_[loser];
     if (rival != nullptr && own != nullptr)
-      expect(world, "displacements", rival->priority > own->priority, [&] { return event.text; });
+      expect(world, "displacements", rival->priority > own->priority || was_so,
+             [&] { return event.text; });
     // Room that a late move frees may go to two slots at once, of which one never starts.
     if (!world.host(host).engine().containers().contains(event.id)) return;
     expect(world, "displacements end",
@@ -54,6 +63,11 @@ class PriorityChecker final : public Checker {
     bool outranks = false;
     for (const auto& [slot, spec] : here) {
       all += spec->reservations.memory_bytes;
+      // Tasks that overfill the host among themselves stay.
+      int64_t equals = 0;
+      for (const auto& [other, theirs] : here)
+        if (theirs->priority == spec->priority) equals += theirs->reservations.memory_bytes;
+      if (equals > kHostMemory) return;
       outranks = outranks || spec->priority < own->priority;
     }
     expect(world, "starts with room", all <= kHostMemory || !outranks, [&] {
@@ -61,6 +75,9 @@ class PriorityChecker final : public Checker {
              " while less important tasks have its room";
     });
   }
+
+ private:
+  std::map<std::pair<size_t, std::string>, int32_t> told_;  ///< as of each host's events
 };
 
 }  // namespace
