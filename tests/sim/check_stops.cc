@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -40,11 +41,17 @@ class StopChecker final : public Checker {
     if (reranked) note_running(world, host);
   }
 
+  /// check_priorities.cc judges these. Their reason may have ended before the container does.
+  void said(World&, size_t, const ClusterEvent& event) override {
+    if (event.action == "stop" && event.text.find(" is more important") != std::string::npos)
+      displaced_.insert(event.id);
+  }
+
   void stopping(World& world, size_t host, const ContainerInfo& container) override {
     const SimHost& at = world.host(host);
     if (!at.agent_up() || at.is_clone()) return;
     count("stops");
-    if (asked_for(world, at, container)) return;
+    if (asked_for(world, at, container) || displaced_.contains(container.task_id)) return;
     if (!known_healthy_.contains(container.task_id)) return;  // its start came about just now
     const Rank mine{term_of(container), at.id()};
     const auto& copies = ran_[container.slot];
@@ -216,6 +223,7 @@ class StopChecker final : public Checker {
   std::map<std::string, uint64_t> known_healthy_;
   std::map<std::string, Instant> decided_;
   std::map<std::string, Term> terms_;
+  std::set<std::string> displaced_;
 };
 
 }  // namespace

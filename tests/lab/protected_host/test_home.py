@@ -373,8 +373,7 @@ def an_update_that_a_power_cut_and_a_prune_have_hidden_starts_no_older_version(l
     home.protect()
     home.release("shop:latest", 2)
     nas.agent.send_signal(signal.SIGSTOP)
-    # On a slow machine the lease ends before the new container has started.
-    home.run(nas, "cd shop; docker compose --progress quiet up -d --timeout 0 2>../said || grep 'kith: this container' ../said")
+    home.compose("shop", "up -d --timeout 0")
     lab.cut_power(*lab)
     nas.power_on(mount=mount_own_folder)
     home.run(nas, "docker container prune -f")
