@@ -508,8 +508,8 @@ class CommandLine {
         ->add_option(
             "--failover", flags.failover,
             "majority, eager, manual, or the default, auto: manual with two hosts, else automatic")
-        ->option_text("POLICY")
-        ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}));
+        ->type_name("POLICY")
+        ->check(CLI::IsMember({"auto", "majority", "eager", "manual"}).description(""));
     protect
         ->add_flag("--sync{true},--no-sync{false}", flags.sync,
                    "Replies wait for the standby always, or never")
