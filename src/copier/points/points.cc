@@ -237,7 +237,7 @@ bool Points::drop_beside(const Items& items) {
   bool any = false;
   for (const StorageItem& item : items) {
     const auto disk = open_root(places_.above(item, ledger_.find(item).value_or(Copy{}).path));
-    any = (disk && make_room(disk->get(), used_on(disk_of(disk->get())))) || any;
+    any = (disk && make_room(disk->get(), (used_on(disk_of(disk->get())) + 1) / 2)) || any;
   }
   return any;
 }

@@ -77,7 +77,8 @@ class Points {
   /// Frees that much on the descriptor's disk, if all its points together would. False if it has
   /// not.
   bool make_room(int disk, int64_t bytes);
-  /// All on the disks of these copies, which a write has found full. False if there were none.
+  /// The older half on the disks of these copies, which a write has found full. False if there
+  /// were none.
   bool drop_beside(const Items& items);
   /// Every few seconds: deletes what has expired or is in the way, and refreshes the mirrors.
   void tend(WallTime now);

@@ -23,21 +23,32 @@ dev_t device_of(int fd) {
   return fstat(fd, &info) == 0 ? info.st_dev : 0;
 }
 
+/// Restore points make way, if that is enough. `left`: what would stay free on that disk.
+bool has_room(CopyHost& host, int disk, const std::function<int64_t(int)>& left) {
+  const int64_t before = left(disk);
+  return before >= 0 || (host.points.make_room(disk, -before) && left(disk) >= 0);
+}
+
 /// None unless a kept copy shares files with that tree.
-std::optional<Keeper> keeper_for(const CopyHost& host, const StorageItem& item, Manifest& manifest,
+std::optional<Keeper> keeper_for(CopyHost& host, const StorageItem& item, Manifest& manifest,
                                  const std::optional<Rewind>& rewind, const Root& root,
                                  const std::string& stage) {
   using enum Keeper::WithoutRoom;
+  const auto make_room = [&host, disk = root.fd.get()](int64_t bytes) {
+    const int64_t before = usable_bytes(disk);
+    return host.points.make_room(disk, bytes) ? usable_bytes(disk) - before : 0;
+  };
   if (rewind) {
     KeptCopy kept = rewind->kept;
     kept.form = KeptCopy::Form::kDifferences, kept.bytes = 0, kept.completing = !rewind->repairs;
-    return Keeper(kept, root.fd.get(), stage, rewind->repairs ? kKeepBlocks : kRefuse, true);
+    return Keeper(kept, root.fd.get(), stage, rewind->repairs ? kKeepBlocks : kRefuse, true,
+                  make_room);
   }
   const auto needy = kept_in_completion(host.ledger, item);
   auto kept = find_kept(host.ledger, manifest.note(kOwedNote));
   if (!kept || !kept->shares_files()) kept = needy;
   if (!kept) return std::nullopt;
-  return Keeper(*kept, root.fd.get(), stage, needy ? kRefuse : kSkip, kept->earlier());
+  return Keeper(*kept, root.fd.get(), stage, needy ? kRefuse : kSkip, kept->earlier(), make_room);
 }
 
 }  // namespace
@@ -130,7 +141,8 @@ Status Round::take(const Op& op) {
   Status taken = part.own_changes ? part.own_changes->check(op) : Status{};
   if (taken) taken = part.intake->put(op);
   if (note_dispute(op.item, taken)) return {};
-  const Error error{taken.error().code, items_[op.item].text() + ": " + taken.error().message};
+  Error error{taken.error().code, items_[op.item].text() + ": " + taken.error().message};
+  if (error.code == ErrorCode::kTooLarge && part.keeper) error.message += part.keeper->advice();
   if (error.code == ErrorCode::kTooLarge && bases_.rewinds[op.item])
     bases_.trackers[op.item]->shortage = {error, part.room + part.room / 20,
                                           read_now().mono + std::chrono::hours(1)};
@@ -178,9 +190,7 @@ Status Round::check_room(const Message& mark) {
   std::ranges::sort(journaled, std::greater(), [&](size_t i) {
     return std::pair(mark.bytes[i], mark.changed.empty() ? 0 : mark.changed[i]);
   });
-  const auto is_short = [&](int fd) {
-    return left_on(fd) < 0 && (!host_.points.make_room(fd, -left_on(fd)) || left_on(fd) < 0);
-  };
+  const auto is_short = [&](int fd) { return !has_room(host_, fd, left_on); };
   for (const size_t i : journaled)
     if (const int fd = (*roots)[i].fd.get(); is_short(fd)) return no_room(i, needed[device_of(fd)]);
   if (!is_short(journal_disk)) return {};
@@ -222,8 +232,9 @@ Status Round::seal(size_t index, Message& commit) {
     if (Status same = part.own_changes->check_again(); !same) return same;
     commit.at_own_path.push_back(items_[index]);
   }
-  if (part.intake->journaled_bytes() > usable_bytes(part.root.fd.get()))
-    return no_room(index, part.intake->journaled_bytes());
+  if (const int64_t bytes = part.intake->journaled_bytes();
+      !has_room(host_, part.root.fd.get(), [&](int fd) { return usable_bytes(fd) - bytes; }))
+    return no_room(index, bytes);
   if (!bases_.apart[index] && tracker.manifest.digest() != commit.copies[index].digest) {
     tracker.manifest.clear();
     return fail("the list of the files of " + items_[index].text() +

@@ -21,12 +21,14 @@ void count_file(KeptCopy& kept, const std::string& path) {
         path.size() > kLongestName ? "..." + path.substr(path.size() - kLongestName) : path));
 }
 
-Keeper::Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts)
+Keeper::Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts,
+               MakeRoom make_room)
     : before_(kept),
       kept_(std::move(kept)),
       stage_(std::move(stage)),
       rule_(rule),
       counts_(counts),
+      make_room_(std::move(make_room)),
       room_(usable_bytes(root)) {
   // A fifth of the disk stays free. Beyond that each kept copy gets so little that many fit.
   if (rule != WithoutRoom::kRefuse)
@@ -50,13 +52,12 @@ Status Keeper::save(const std::string& path, const Manifest::Known& known, int b
     into_ = std::move(*into);
   }
   if (counts_) count_file(kept_, origin);
+  if (!removed && bytes > room_ && rule_ == WithoutRoom::kRefuse)
+    room_ += make_room_(bytes - room_);
   if (!removed && bytes > room_) {
     if (rule_ == WithoutRoom::kRefuse)
-      return at_path(origin,
-                     fail(ErrorCode::kTooLarge,
-                          "its old version needs " + size_text(bytes) +
-                              " there. Free some space, or delete that copy with `kith volume rm " +
-                              shell_word(kept_.name()) + "`"));
+      return at_path(origin, fail(ErrorCode::kTooLarge,
+                                  "its old version needs " + size_text(bytes) + " there"));
     kept_.partial = true;
     by_blocks_[known.stamp.inode] = origin;
     return {};
@@ -88,6 +89,13 @@ Status Keeper::before_write(const std::string& path, const Manifest::Known& know
   if (!blocks) return errno_fault("save", origin->second);
   kept_.bytes += static_cast<int64_t>(length);
   return at_path(origin->second, copy_range(base, blocks.get(), offset, length));
+}
+
+std::string Keeper::advice() const {
+  return rule_ != WithoutRoom::kRefuse
+             ? ""
+             : ". Free some space, or delete the kept data with `kith volume rm " +
+                   shell_word(kept_.name()) + "`";
 }
 
 Status Keeper::sync() const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 
@@ -25,9 +26,13 @@ class Keeper {
     kRefuse,
   };
 
+  /// Tries to free that many bytes of the disk, and gives what it has freed.
+  using MakeRoom = std::function<int64_t(int64_t)>;
+
   /// The files go to `kStagedKept` in the staging folder `stage`. `counts`: they are those that the
   /// kept copy names as differing.
-  Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts);
+  Keeper(KeptCopy kept, int root, std::string stage, WithoutRoom rule, bool counts,
+         MakeRoom make_room);
 
   [[nodiscard]] bool wants(const Manifest::Known& known) const {
     return !known.origin.empty() || by_blocks_.contains(known.stamp.inode);
@@ -41,6 +46,8 @@ class Keeper {
   [[nodiscard]] const KeptCopy& kept() const { return kept_; }
   [[nodiscard]] bool has_changed() const { return kept_ != before_; }
   [[nodiscard]] Status sync() const;
+  /// For the end of any error about a lack of room.
+  [[nodiscard]] std::string advice() const;
 
  private:
   [[nodiscard]] Status save(const std::string& path, const Manifest::Known& known, int base,
@@ -51,6 +58,7 @@ class Keeper {
   std::string stage_;
   WithoutRoom rule_;
   bool counts_;
+  MakeRoom make_room_;
   int64_t room_;
   Fd into_;
   std::map<uint64_t, std::string> by_blocks_;  ///< origins, by inode
