@@ -174,15 +174,16 @@ void TestLink::wait_equal() const {
   REQUIRE(difference(describe(from_.path()), describe(to_.path())) == "");
 }
 
-TestDisk::TestDisk(std::string path, int megabytes, const std::string& file_system)
+TestDisk::TestDisk(std::string path, int megabytes, const std::string& file_system, int inode_bytes)
     : path_(std::move(path)) {
   std::filesystem::create_directories(path_);
   const std::string image = "'" + path_ + ".ext4' ";
   const std::string command =
-      megabytes == 0 ? "mount -t tmpfs none "
-                     : "truncate -s " + std::to_string(megabytes) + "M " + image + "&& mkfs." +
-                           file_system + (file_system == "ext4" ? " -m0 -b4096 -I256" : "") +
-                           " -q " + image + ">/dev/null && mount -o loop " + image;
+      megabytes == 0
+          ? "mount -t tmpfs none "
+          : "truncate -s " + std::to_string(megabytes) + "M " + image + "&& mkfs." + file_system +
+                (file_system == "ext4" ? " -m0 -b4096 -I" + std::to_string(inode_bytes) : "") +
+                " -q " + image + ">/dev/null && mount -o loop " + image;
   mounted_ = unshare(CLONE_NEWNS) == 0 &&
              mount("none", "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0 &&
              std::system((command + "'" + path_ + "'").c_str()) == 0;

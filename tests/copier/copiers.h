@@ -96,7 +96,8 @@ class TestLink {
 class TestDisk {
  public:
   /// `megabytes` of that file system, or 0 for a tmpfs.
-  TestDisk(std::string path, int megabytes, const std::string& file_system = "ext4");
+  TestDisk(std::string path, int megabytes, const std::string& file_system = "ext4",
+           int inode_bytes = 256);
   ~TestDisk();
   /// Without root and loop devices it is not.
   [[nodiscard]] bool mounted() const { return mounted_; }

@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "../skip.h"
+#include "copiers.h"
 #include "trees.h"
 
 namespace kith::copier {
@@ -55,6 +56,29 @@ uint64_t counter_in(const std::string& path) {
 }  // namespace
 
 TEST_SUITE("kernel") {
+  TEST_CASE_FIXTURE(Ordering, "ordering: a new mode in the tick of a reading arrives") {
+    // With small inodes, a tick lasts a second.
+    const TestDisk disk(source, 16, "ext4", 128);
+    if (!disk.mounted()) return test::skipped("this needs root and loop devices");
+    source_fd = std::move(*open_root(source));
+    put_file(source + "/folder/file", "text");
+    for (const std::string& path : {source + "/folder", source + "/folder/file"}) {
+      CAPTURE(path);
+      copy_directly();
+      std::this_thread::sleep_until(
+          std::chrono::ceil<std::chrono::seconds>(std::chrono::system_clock::now()) + 20ms);
+      REQUIRE(chmod(path.c_str(), 0700) == 0);
+      auto changed = std::async(std::launch::async, [&] {
+        std::this_thread::sleep_for(400ms);
+        return chmod(path.c_str(), 0710);
+      });
+      copy_directly();
+      REQUIRE(changed.get() == 0);
+      copy_directly();
+      CHECK(difference(describe(source), describe(copy)) == "");
+    }
+  }
+
   TEST_CASE_FIXTURE(Ordering, "ordering: a write right after a pass moves the stamp") {
     if (!tested()) return;
     const Fd fd = file("f");

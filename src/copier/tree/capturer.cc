@@ -30,6 +30,17 @@ Status settle(int fd, TracedFile* traced) {
   return flush_pages(fd);
 }
 
+/// Waits until no change can leave the stamp of `info` as it is. Until then the mode, the owner and
+/// the times can change under it, so they are read again.
+void await_stamp(const Handle& file, struct stat& info) {
+  wait_for_next_tick(info.st_ctim);
+  struct stat again {};
+  if (fstatat(file.fd, file.name == nullptr ? "" : file.name, &again,
+              AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0 &&
+      stamp_of(again) == stamp_of(info))
+    info = again;
+}
+
 /// One pass over one tree.
 class Capturer {
  public:
@@ -193,7 +204,7 @@ class Capturer {
     return {};
   }
 
-  Status folder(const Finder& finder, const std::string& path, const Name& name, bool below) {
+  Status folder(const Finder& finder, const std::string& path, Name name, bool below) {
     const Fd fd = open_folder(name.parent, name.name);
     if (!fd) return vanished() ? retry(path) : errno_fault("open", "/" + path);
     std::optional<Known> known = manifest_.find(path);
@@ -203,7 +214,7 @@ class Capturer {
     // Its own events were missed until now.
     if (below) changes_.suspect(path);
     if (!known || !known->matches(name.info)) {
-      if (!how_.frozen) wait_for_next_tick(name.info.st_ctim);
+      if (!how_.frozen) await_stamp({fd.get()}, name.info);
       const auto entry =
           root_.only.empty() ? read_entry({fd.get()}, name.info) : Entry{.mode = 0700};
       if (!entry) return failed(path, entry.error());
@@ -226,10 +237,10 @@ class Capturer {
   }
 
   /// A symlink, FIFO or whiteout. One with several names is copied under each.
-  Status special(const std::string& path, const Name& name) {
+  Status special(const std::string& path, Name name) {
     std::optional<Known> known = manifest_.find(path);
     if (known && known->matches(name.info)) return {};
-    if (!how_.frozen) wait_for_next_tick(name.info.st_ctim);
+    if (!how_.frozen) await_stamp({name.parent, name.name.c_str()}, name.info);
     const auto entry = read_entry({name.parent, name.name.c_str()}, name.info);
     if (!entry) return failed(path, entry.error());
     if (Status made = make_way(path, entry->kind, known); !made) return made;
@@ -255,9 +266,9 @@ class Capturer {
   }
 
   /// Of a file that nothing has written to since it was read; otherwise none.
-  std::optional<Entry> new_metadata(const std::string& path, const Name& name, const Known& known) {
+  std::optional<Entry> new_metadata(const std::string& path, Name& name, const Known& known) {
     if (how_.leaves || !changes_.may_keep_content(path, known, name)) return {};
-    wait_for_next_tick(name.info.st_ctim);
+    await_stamp({name.parent, name.name.c_str()}, name.info);
     auto entry = read_entry({name.parent, name.name.c_str()}, name.info);
     // Afterwards, so that the events also show that the name has stayed with that file.
     if (!entry || !changes_.keeps_content(path, known, name.info)) return {};
@@ -287,7 +298,7 @@ class Capturer {
              : disk_failed() ? unreadable(path, name, known, errno_fault("open", "it").value())
                              : errno_fault("open", "/" + path);
     if (!S_ISREG(info.st_mode) || info.st_ino != inode) return retry(path);
-    if (!how_.frozen) wait_for_next_tick(info.st_ctim);
+    if (!how_.frozen) await_stamp({fd.get()}, name.info);
     if (!how_.frozen && !changes_.at_rest() &&
         (changes_.is_open(inode) ||
          (known && known->stamp.inode == inode && known->stamp != stamp_of(info))))
