@@ -151,6 +151,15 @@ std::string engine_words(int status, const std::string& body) {
   return words.empty() ? "HTTP " + std::to_string(status) : words;
 }
 
+std::string reattached_container(std::string_view line,
+                                 const std::vector<EngineNetwork>& networks) {
+  const Json event = parse_sorted(line);
+  const Json& actor = at(event, "Actor");
+  return std::ranges::count(networks, text(at(actor, "ID")), &EngineNetwork::engine_id) == 0
+             ? ""
+             : text(at(at(actor, "Attributes"), "container"));
+}
+
 bool concerns_networks(std::string_view line) {
   const Json event = parse_sorted(line);
   const std::string type = text(at(event, "Type"));

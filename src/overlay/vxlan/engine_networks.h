@@ -46,5 +46,8 @@ void add_names(const std::string& body, const std::vector<EngineNetwork>& networ
 [[nodiscard]] std::string engine_words(int status, const std::string& body);
 /// One line of GET /events: whether it may tell of a change to networks or who is on them.
 [[nodiscard]] bool concerns_networks(std::string_view line);
+/// The container that it has connected to one of `networks`, or disconnected; otherwise empty.
+[[nodiscard]] std::string reattached_container(std::string_view line,
+                                               const std::vector<EngineNetwork>& networks);
 
 }  // namespace kith

@@ -86,6 +86,8 @@ void OverlayDriver::engine_down() {
   engine_ = Engine::kDown;
   events_.cancel();
   call_.cancel();
+  inspection_.cancel();
+  unlisted_.clear();
   passing_ = false;
   answer(answering_);
   answer(asked_);
@@ -103,15 +105,32 @@ void OverlayDriver::follow_events() {
   callbacks.on_data = [this](ByteView data) {
     event_buffer_ += as_text(data);
     size_t from = 0;
-    for (size_t end; (end = event_buffer_.find('\n', from)) != std::string::npos; from = end + 1)
-      if (concerns_networks(std::string_view(event_buffer_).substr(from, end - from)))
-        soon(kSettleNews);
+    for (size_t end; (end = event_buffer_.find('\n', from)) != std::string::npos; from = end + 1) {
+      const std::string_view line = std::string_view(event_buffer_).substr(from, end - from);
+      if (!concerns_networks(line)) continue;
+      soon(kSettleNews);
+      if (std::string id = reattached_container(line, engine_networks_); !id.empty()) {
+        unlisted_.push_back(std::move(id));
+        if (unlisted_.size() == 1) await_listing();
+      }
+    }
     event_buffer_.erase(0, from);
     if (event_buffer_.size() > kMaxEventLine) event_buffer_.clear();
   };
   callbacks.on_end = [](const Status&) {};  // the engine's other listener tells when it is back
   callbacks.on_head = [](const HttpResponseHead&) {};
   events_ = client_.stream(std::move(request), {}, std::move(callbacks));
+}
+
+/// Docker lists a container's new networks only once it has synced them to disk, after the event.
+/// An inspection waits for that.
+void OverlayDriver::await_listing() {
+  inspection_ = client_.request(made("GET", "/containers/" + unlisted_.front() + "/json", ""), {},
+                                [this](const Result<HttpResponse>&) {
+                                  unlisted_.pop_front();
+                                  soon(kSettleNews);
+                                  if (!unlisted_.empty()) await_listing();
+                                });
 }
 
 void OverlayDriver::news_of_kernel() {

@@ -63,6 +63,7 @@ class OverlayDriver {
                 OverlayKernel kernel, NetlinkSocket news);
 
   void follow_events();
+  void await_listing();
   void news_of_kernel();
   /// Whether they are others than before.
   bool look_at_routes();
@@ -121,6 +122,8 @@ class OverlayDriver {
   HttpCall events_;
   std::string event_buffer_;
   HttpCall call_;
+  std::deque<std::string> unlisted_;  ///< containers; the first is being inspected
+  HttpCall inspection_;
 
   std::optional<HostOverlay> wanted_;
   std::map<std::string, HostNetwork> settled_;  ///< by id: as the kernel has it

@@ -3,6 +3,7 @@
 import ipaddress
 import json
 import signal
+import subprocess
 import sys
 import time
 
@@ -214,3 +215,19 @@ def names_resolve_while_docker_hangs(lab):
         if agent_dies:
             host.start_agent()
         wait_for(lambda: "kith-dns" not in host.run(*inside, "nft", "list", "tables") and resolves(), 20, "Docker answers again")
+
+
+@case(hosts=1)
+def a_container_that_is_connected_on_a_slow_disk_gets_the_names_at_once(lab):
+    """Docker announces the connection, and lists it only once it has synced the container's file."""
+    host = lab[0]
+    for network in "app", "other":
+        host.kith_docker("network", "create", "-d", "overlay", "--attachable", network)
+    create(host, "web", 1, options=("--network", "app"))
+    wait_each_once(lab, "web", 1, 40)
+    box(host, "stranger", "other")
+    slow = host.spawn("sh", "-c", "exec strace -f -o /dev/null -e trace=fsync -e inject=fsync:delay_exit=1s -p $(cat /run/docker.pid)",
+                      stderr=subprocess.PIPE, text=True)
+    assert "attached" in slow.stderr.readline()
+    host.kith_docker("network", "connect", "app", "stranger")
+    wait_for(lambda: look_up(host, "stranger", "tasks.web") != ABSENT, 5, "it has the names of its second network")
