@@ -29,7 +29,7 @@ bool gives_up_wish(const TaskRecord& task, const ServiceDoc* service, uint32_t f
            task.moved.cause != MoveCause::kRequested)) &&
          spec.mode == ServiceMode::kReplicated && !is_scheduled(spec) &&
          (spec.failover == Failover::kEager || spec.failover == Failover::kMajority) &&
-         std::ranges::none_of(spec.mounts, ties_to_host);
+         std::ranges::none_of(spec.mounts, is_host_data);
 }
 
 /// More failures than attempts: none is left. So `finished` reads it, here and on other hosts. A

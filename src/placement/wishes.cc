@@ -83,7 +83,7 @@ std::vector<Unmet> unmet_wishes(const PlacementView& view, const Assignment& ass
 
 WishHold wish_hold(const ServiceDoc& doc) {
   const ServiceSpec& spec = doc.spec;
-  if (std::ranges::any_of(spec.mounts, ties_to_host)) return WishHold::kData;
+  if (std::ranges::any_of(spec.mounts, is_host_data)) return WishHold::kData;
   if (spec.mode != ServiceMode::kReplicated || is_scheduled(spec) || doc.policy_change != 0 ||
       (spec.failover != Failover::kEager && spec.failover != Failover::kMajority))
     return WishHold::kPolicy;

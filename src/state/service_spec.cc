@@ -8,6 +8,7 @@
 
 #include "base/json.h"
 #include "state/daily_labels.h"
+#include "state/host_paths.h"
 #include "state/image_pin.h"
 #include "state/in_place.h"
 #include "state/ingress.h"
@@ -395,6 +396,14 @@ bool ties_to_host(const MountSpec& mount) {
   return !type->second.starts_with("nfs") && type->second != "cifs";
 }
 
+bool is_host_data(const MountSpec& mount) {
+  const std::string path = mount.type == "bind" ? clean_path(mount.source) : "";
+  const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/") ||
+                         path_within(path, "/lib/modules") ||
+                         path_within(path, "/usr/share/zoneinfo");
+  return ties_to_host(mount) && !path.ends_with(".sock") && !(of_system && system_path(path));
+}
+
 bool is_plain_single(const ServiceSpec& spec) {
   return spec.mode == ServiceMode::kReplicated && spec.replicas < 2 && !is_scheduled(spec) &&
          !spec.labels.contains("io.kith.failover") && !spec.labels.contains(kOneOffLabel);
@@ -426,8 +435,7 @@ Failover default_failover(const ServiceSpec& spec) {
       shared != spec.labels.end() && spec.replicas > 1 &&
       shared->second == std::to_string(tying_mounts(spec)))
     return Failover::kEager;
-  const auto pins = spec.labels.contains(kSwarmIdLabel) ? is_host_data : ties_to_host;
-  if (std::ranges::any_of(spec.mounts, pins)) return Failover::kPinned;
+  if (std::ranges::any_of(spec.mounts, is_host_data)) return Failover::kPinned;
   return is_plain_single(spec) && writes_shared_volume(spec) ? Failover::kManual : Failover::kEager;
 }
 

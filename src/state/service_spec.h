@@ -195,6 +195,8 @@ constexpr int32_t kMaxPriority = 1'000'000'000;  ///< and its negative is the le
 }
 /// Whether what the mount holds exists on one host only, and can change there.
 [[nodiscard]] bool ties_to_host(const MountSpec& mount);
+/// The same without sockets and files like /etc/localtime, which are no data of the service.
+[[nodiscard]] bool is_host_data(const MountSpec& mount);
 
 /// Its slots run until they have completed, once.
 [[nodiscard]] inline bool is_job(const ServiceSpec& spec) {

@@ -65,14 +65,6 @@ std::optional<EndedInSwarm> ended_in_swarm(const ServiceDoc& service, const Slot
   return found == slots.end() ? std::nullopt : std::optional(found->second);
 }
 
-bool is_host_data(const MountSpec& mount) {
-  const std::string path = mount.type == "bind" ? clean_path(mount.source) : "";
-  const bool of_system = path.starts_with("/etc/") || path.starts_with("/var/run/") ||
-                         path_within(path, "/lib/modules") ||
-                         path_within(path, "/usr/share/zoneinfo");
-  return ties_to_host(mount) && !path.ends_with(".sock") && !(of_system && system_path(path));
-}
-
 bool is_as_imported(const ServiceDoc& service) {
   return service.spec.labels.contains(kSwarmIdLabel) &&
          (iteration_of(service.generation) == 0 || answers_on_its_host(service.spec));

@@ -62,8 +62,6 @@ using EndedSlots = std::map<std::string, EndedInSwarm>;
                                                          const SlotKey& slot,
                                                          Generation generation);
 
-/// As `ties_to_host`, for an imported service: a file like /etc/localtime is no data of its own.
-[[nodiscard]] bool is_host_data(const MountSpec& mount);
 /// Its slots prefer their hosts of Swarm: until an update, or for good if clients know those.
 [[nodiscard]] bool is_as_imported(const ServiceDoc& service);
 

@@ -182,6 +182,8 @@ TEST_CASE("spec: a service whose data exists on one host only is pinned") {
       {R"({"Type":"bind","Source":"/run/docker.sock","Target":"/s"})", Failover::kEager},
       {R"({"Type":"bind","Source":"/proc","Target":"/p"})", Failover::kEager},
       {R"({"Type":"bind","Source":"/sys/fs","Target":"/p"})", Failover::kEager},
+      {R"({"Type":"bind","Source":"/etc/localtime","Target":"/t"})", Failover::kEager},
+      {R"({"Type":"bind","Source":"/etc/app","Target":"/t"})", Failover::kPinned},
       {R"({"Type":"bind","Source":"/runtime","Target":"/p"})", Failover::kPinned},
       {R"({"Type":"tmpfs","Target":"/p"})", Failover::kEager},
   };
