@@ -7,6 +7,7 @@
 
 #include "engine/plan.h"
 #include "engine/rollout.h"
+#include "snapshots/restore_plan.h"
 #include "state/job.h"
 
 namespace kith {
@@ -74,6 +75,19 @@ void show_pending_updates(std::vector<TaskRecord>& tasks, std::span<const Servic
     task.state = TaskState::kPending;
     task.message = "waiting for its turn to update";
     task.error.clear();
+  }
+}
+
+void hide_ruled_out(std::vector<TaskRecord>& tasks, std::span<const ServiceEntry> services,
+                    std::span<const NodeEntry> nodes) {
+  for (const ServiceEntry& service : services) {
+    if (service.doc.spec.mode != ServiceMode::kGlobal) continue;
+    for (const NodeEntry& node : nodes)
+      if (!may_run_on(service.doc.spec, node.view) ||
+          node.view.availability == Availability::kDrain)
+        std::erase_if(tasks, [&](const TaskRecord& task) {
+          return task.service_id == service.doc.id && task.node == node.view.id && !present(task);
+        });
   }
 }
 

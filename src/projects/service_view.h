@@ -40,6 +40,10 @@ void mark_surplus(std::vector<TaskRecord>& tasks, bool moves);
 /// Shows each task of a global service that still awaits its update as its pending replacement. A
 /// client that waits for the update takes the nodes with an up-to-date task for all of its nodes.
 void show_pending_updates(std::vector<TaskRecord>& tasks, std::span<const ServiceEntry> services);
+/// For the same client, leaves out the ended tasks of a global service on hosts that will not run
+/// it.
+void hide_ruled_out(std::vector<TaskRecord>& tasks, std::span<const ServiceEntry> services,
+                    std::span<const NodeEntry> nodes);
 
 /// Those of all services of this name, past ones too. Here and below `tasks` are in the order that
 /// Cluster::tasks gives them: a list of many services must not go through all tasks for each.

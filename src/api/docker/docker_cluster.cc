@@ -301,8 +301,10 @@ void DockerApi::list_tasks(const Call& call) {
   auto all = of_one ? cluster_.service_history(services.front().doc.name) : cluster_.history();
   // Only a client that waits for a service to converge asks for what is up to date.
   mark_surplus(all, filters->has("_up-to-date"));
-  if (std::ranges::any_of(filters->values("_up-to-date"), docker_bool))
+  if (std::ranges::any_of(filters->values("_up-to-date"), docker_bool)) {
+    hide_ruled_out(all, services, cluster_.nodes());
     show_pending_updates(all, services);
+  }
   const auto some = filter_tasks(std::move(all), *filters, services, cluster_.nodes());
   if (!some) return reply(call.exchange, some.error());
   reply(call.exchange, 200, tasks_json(*some, services, cluster_.networks()));

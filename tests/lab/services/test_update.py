@@ -330,6 +330,16 @@ def the_client_waits_for_every_host_of_a_global_service(lab):
     assert len(running() - before) == 2
 
 
+@case(hosts=2)
+def the_client_does_not_wait_for_a_host_that_a_constraint_has_ruled_out(lab):
+    host = lab["h1"]
+    host.kith_docker("service", "create", "-d", "--no-resolve-image", "--name", "app", "--mode", "global", "--update-monitor", "1s",
+                     "--restart-delay", "1s", "--env", "HOST={{.Node.Hostname}}", lab.image, "sh", "-c", "test $HOST = h1 && sleep 999")
+    wait_for(lambda: any(task["Status"]["State"] == "failed" for task in host.kith.get("/tasks")), 30, "the task on h2 has failed")
+    host.kith_docker("service", "update", "--no-resolve-image", "--constraint-add", "node.hostname==h1", "app", timeout=40)
+    assert host.engine.running("app") == 1
+
+
 @case(hosts=1, seconds=240)
 def a_second_rollback_does_not_return_to_a_version_that_crashes_after_its_update(lab):
     host = lab[0]
