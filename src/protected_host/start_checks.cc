@@ -184,6 +184,10 @@ std::string network_obstacle(Step& step, const Standby& host, const Json& reques
   if (field(request, {"EnableIPv6"}) == true && lacks_path(step, "/proc/sys/net/ipv6"))
     return user + " has IPv6, which the kernel of " + host.name +
            " lacks. Enable IPv6 there, or recreate the network without it";
+  if (field(request, {"Options", "com.docker.network.bridge.enable_icc"}) == "false" &&
+      lacks_path(step, "/proc/sys/net/bridge"))
+    return user + " has enable_icc: false, which needs the kernel module br_netfilter on " +
+           host.name + ". Run `modprobe br_netfilter` there, or recreate the network without it";
   if (const std::string parent = text_of(&field(request, {"Options", "parent"})); !parent.empty())
     if (const std::string holder = holder_of_parent(docker, request); !holder.empty())
       return user + " needs the card " + parent + " of " + host.name + ", which network " + holder +

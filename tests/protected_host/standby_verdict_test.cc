@@ -209,6 +209,16 @@ TEST_CASE_FIXTURE(Nuc, "verdict: it follows what Docker checks only at the start
     reason = "On nuc, Docker 20.10.24 would ignore the volume subpath";
     fix = [&] { sight.docker.host.version = "26.1.5"; };
   }
+  SUBCASE("a network whose containers are kept apart") {
+    Definition app = project_of("app");
+    app.containers.at(0).networks.insert("apart");
+    app.networks["apart"] = R"({"Name": "apart", "Driver": "bridge",
+        "IPAM": {"Config": [{"Subnet": "172.18.1.0/24"}]},
+        "Options": {"com.docker.network.bridge.enable_icc": "false"}})";
+    copy("app", app);
+    reason = "needs the kernel module br_netfilter on nuc";
+    fix = [&] { paths = {"/proc/sys/net/bridge"}; };
+  }
   SUBCASE("a log plugin") {
     copy("app", project_of("app", R"({"LogConfig": {"Type": "loki"}})"));
     reason = "log driver loki";
