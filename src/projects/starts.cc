@@ -4,6 +4,8 @@
 #include <map>
 
 #include "engine/plan.h"
+#include "projects/hosts/unit_status.h"
+#include "projects/protection_checks.h"
 #include "snapshots/restore_record.h"
 #include "state/unit_service.h"
 
@@ -35,6 +37,18 @@ void add_starts(std::span<const ServiceEntry> services, std::span<const TaskReco
         at != runs.end() && !at->second && !spec.unit && !is_job(spec) && !is_scheduled(spec))
       add(service.doc.name, &Fault::services);
   }
+}
+
+void add_untested_gates(const ClusterView& view, std::vector<Fault>& faults) {
+  for (const auto& [name, checks] : check_projects(view))
+    if (const auto one = std::ranges::find(checks.of_hosts, kGateUntested, &Objection::code);
+        one != checks.of_hosts.end())
+      faults.push_back({.key = one->code + "/" + name,
+                        .code = one->code,
+                        .title = one->text,
+                        .projects = {name},
+                        .urgency = Urgency::kPassing,
+                        .absorbed = {std::string(kGateFailed) + "/" + name}});
 }
 
 }  // namespace kith

@@ -17,6 +17,7 @@
 #include "projects/hosts/unit_request.h"
 #include "projects/operations/drill_plan.h"
 #include "projects/protection_checks.h"
+#include "projects/starts.h"
 #include "protected_home.h"
 #include "state/copy_standing.h"
 #include "state/host_facts.h"
@@ -107,6 +108,23 @@ TEST_CASE_FIXTURE(Home, "unit status: a standby that is down is no project's bac
   CHECK(host().members.at(0).backlog == mail_link().backlog);
   nodes.back().view.liveness = Liveness::kDead;
   CHECK_FALSE(host().members.at(0).backlog);
+}
+
+TEST_CASE_FIXTURE(Home, "unit status: a gate that awaits its test may still be broken") {
+  const auto untested = [&] {
+    std::vector<Fault> faults;
+    add_untested_gates(view(), faults);
+    return faults;
+  };
+  CHECK(untested().empty());
+  answer.answer.host->gate_proven = false;
+  answer.answer.host->gate_fault = "a container has started without it";
+  const Symptom failed = project_symptoms(view()).at(0);
+  answer.answer.host->gate_fault.clear();
+  CHECK(project_symptoms(view()).empty());
+  REQUIRE(untested().size() == 1);
+  CHECK(untested()[0].urgency == Urgency::kPassing);
+  CHECK(untested()[0].absorbed == std::vector{failed.code + "/" + failed.subject});
 }
 
 TEST_CASE_FIXTURE(Home, "unit status: a copy that gives way for room says so before and after") {

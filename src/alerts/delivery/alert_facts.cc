@@ -182,6 +182,7 @@ std::vector<Fault> faults_to_send(Cluster& cluster, std::vector<Fault> faults) {
   }
   add_down_projects(cluster, faults);
   add_starts(cluster.services(), cluster.tasks(), faults);
+  if (cluster.storage() != nullptr) add_untested_gates(cluster_view(cluster), faults);
   return faults;
 }
 

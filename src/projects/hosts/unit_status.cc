@@ -288,9 +288,9 @@ Objections unit_project_objections(const Project& host, const std::string& name,
 Objections check_gate(const CheckedHost& host) {
   const auto& facts = host.answer.host;
   if (facts && !facts->gate_fault.empty())
-    return {{"gate_failed", "On " + host.name + ", " + facts->gate_fault, false, host.name}};
+    return {{kGateFailed, "On " + host.name + ", " + facts->gate_fault, false, host.name}};
   if (!facts || facts->gate_proven) return {};
-  return {{"gate_untested", host.name + " has yet to test its gate", true, host.name}};
+  return {{kGateUntested, host.name + " has yet to test its gate", true, host.name}};
 }
 
 ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,

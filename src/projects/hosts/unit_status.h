@@ -31,6 +31,8 @@ constexpr const char* kContainerFailing = "container_failing";
 /// its task and its copies.
 [[nodiscard]] ProjectStatus unit_status(const Project& host, const ProjectStatus& whole,
                                         const ClusterView& view);
+constexpr const char* kGateFailed = "gate_failed";
+constexpr const char* kGateUntested = "gate_untested";
 /// That no container of a unit can start there without its permit.
 [[nodiscard]] Objections check_gate(const CheckedHost& host);
 /// The warning that its projects run on another host than `home`, which is up and takes tasks.
