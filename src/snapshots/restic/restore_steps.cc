@@ -6,6 +6,7 @@
 #include "cluster/cluster_copies.h"
 #include "cluster/cluster_storage.h"
 #include "io/timer.h"
+#include "probes/cluster_view.h"
 #include "probes/survey.h"
 #include "snapshots/definitions.h"
 #include "snapshots/restic/restore_download.h"
@@ -23,6 +24,7 @@ namespace {
 constexpr size_t kMaxOpenRestores = 256;
 /// They are forgotten this long after the last step, unless a restore is unfinished.
 constexpr Duration kRestoreIdle = std::chrono::minutes(5);
+constexpr Duration kSweepEvery = std::chrono::seconds(30);
 
 template <class T>
 void answer_done(const RestoreSteps::Reply& reply, const Result<T>& done) {
@@ -86,7 +88,12 @@ Backup::Entry service_entry_of(const ServiceDoc& service) {
 class RestoreSteps::Impl {
  public:
   Impl(Loop& loop, Cluster& cluster)
-      : loop_(loop), cluster_(cluster), idle_(loop, [this] { forget(); }) {}
+      : loop_(loop),
+        cluster_(cluster),
+        idle_(loop, [this] { forget(); }),
+        sweep_(loop, [this] { sweep(); }) {
+    sweep_.start_repeating(kSweepEvery);
+  }
 
   void take(const std::string& name, const Reply& reply, const RestoreRecord& record,
             const Options& options) {
@@ -480,9 +487,28 @@ class RestoreSteps::Impl {
                           });
   }
 
+  /// A restore that was given up while this host was unreachable has left its download here.
+  void sweep() {
+    if (cluster_.storage() == nullptr) return;
+    for (const Operation& one : operations_of(cluster_).all) {
+      const RestoreRecord& record = one.restore.record;
+      if (one.kind != Operation::Kind::kRestore || one.state != Operation::State::kUndone ||
+          !one.restore.begun || swept_.contains(record.id) ||
+          std::ranges::count(record.parts, cluster_.self().docker_id(), &RestorePart::host) == 0 ||
+          latest_of(record.project).phase != Phase::kOver)
+        continue;
+      cancel(guard_([this, id = record.id](const Result<Json>& done) {
+               if (done) swept_.insert(id);
+             }),
+             record);
+    }
+  }
+
   Loop& loop_;
   Cluster& cluster_;
   Timer idle_;
+  Timer sweep_;
+  std::set<std::string> swept_;                               ///< attempts
   std::map<std::string, SourceReading> readings_;             ///< by their keys
   std::map<std::string, std::shared_ptr<RestoreWork>> jobs_;  ///< by attempt
   std::map<std::string, std::unique_ptr<Survey>> surveys_;    ///< by attempt

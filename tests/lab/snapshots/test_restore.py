@@ -171,6 +171,25 @@ def an_unfinished_restore_is_abandoned_or_continued(lab):
     book.check_and_write(home, "last")
 
 
+@case(hosts=2, patient=True, **RESTIC)
+def a_host_that_has_missed_the_end_of_a_restore_deletes_its_download(lab):
+    home, standby = lab
+    book, server, _ = protected_with_snapshot(lab)
+    home.path(f"{book.folder}/folder/bulk").unlink()
+
+    def stages():
+        return list(home.path(book.folder).glob(".kith-restore*"))
+
+    server.slow(50_000)
+    restore = Started(book, standby, RESTORE)
+    wait_for(stages, 60, "the download begins")
+    lab.cut_between([home.name], [standby.name])
+    assert restore.outcome() == "undone" and stages()
+    lab.heal_all()
+    wait_for(lambda: not stages(), 90, "the download is deleted")
+    book.check_and_write(home, "abandoned")
+
+
 SHOP = """\
 services:
   app:
