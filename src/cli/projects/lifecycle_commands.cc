@@ -157,6 +157,19 @@ void await_new_content(const AgentClient& agent, const std::string& project) {
   }
 }
 
+/// The user may have unpacked a backup on the standby, and take the start for its restore.
+void warn_of_ignored_data(const AgentClient& agent, const std::string& project) {
+  const Json state = project_state(agent, project).value_or(Json());
+  if (field(state, {"standbys"}).empty()) return;
+  std::vector<std::string> together = strings_in(field(state, {"shares_with"}));
+  together.push_back(project);
+  for (const Json& fault : ask_list(agent, "/kith/v1/faults").value_or(Json()))
+    for (const Json& symptom : field(fault, {"symptoms"}))
+      if (text(symptom, "code") == "data_ignored" &&
+          std::ranges::count(together, text(symptom, "project")) != 0)
+        print_err("warning: %s\n", text(symptom, "text").c_str());
+}
+
 /// Which services get new containers. Each includes those before it.
 enum class Renew : uint8_t { kStopped, kEnded, kAll };
 
@@ -285,7 +298,10 @@ Status renew_services(const AgentClient& agent, const std::string& name,
       return fail(named.name + " is scaled to 0. Run `docker service scale " + named.name + "=1`");
   }
   Status started = ServiceStarter(agent, renew, timeout_s).run(*services);
-  if (started && renew != Renew::kStopped) await_new_content(agent, name);
+  if (started && renew != Renew::kStopped) {
+    await_new_content(agent, name);
+    warn_of_ignored_data(agent, name);
+  }
   return started;
 }
 

@@ -124,11 +124,13 @@ void report_set(const Context& ctx, const CopySet& set, const CopierFacts& facts
   if (set.items.empty()) return;
   for (const auto& [node, doc] : ctx.catalog.copies())
     for (const IgnoredData& data : doc->ignored)
-      if (set.record.standbys.contains(node) && std::ranges::binary_search(set.items, data.item))
-        report.warn(
-            "data_ignored", data.item.name,
-            ignored_data_text(data, doc->name, projects_of(ctx, set), subject, ctx.now.wall),
-            doc->name);
+      if (set.record.standbys.contains(node) && std::ranges::binary_search(set.items, data.item)) {
+        const std::set<std::string> projects = projects_of(ctx, set);
+        const std::string text =
+            ignored_data_text(data, doc->name, projects, subject, ctx.now.wall);
+        report.warn("data_ignored", data.item.name, text, doc->name).project =
+            projects.empty() ? "" : *projects.begin();
+      }
   if (const CopiesDoc* primary = with_copies(ctx, set.primary).copies)
     for (const ExposedCopy& copy : primary->exposed)
       if (set.record.standbys.contains(copy.standby) &&

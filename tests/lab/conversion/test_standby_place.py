@@ -77,11 +77,12 @@ def files_that_the_owner_deletes_or_unpacks_are_reported_with_working_commands(l
     assert first.path(f"{shop}/app.conf").read_text() == "one\n"
 
     for choice, served in ((0, "live"), (1, "backup")):
-        run(second, "kith stop; mkdir new; echo backup > new/rows; rm -f data; mv new data" + ("" if choice else "; kith start"), shop)
+        run(second, "kith stop; mkdir new; echo backup > new/rows; rm -f data; mv new data", shop)
         said = wait_for(lambda: warning(first, f"does not use the files in {shop}/data"), 30, "status warns", every=0.5)
         assert "(7 B, last written" in said and "(5 B, last written" in said, said
         assert "does not use the files" in suggestions.attempt(second, "kith doctor").output
         if not choice:
+            assert f"does not use the files in {shop}/data" in run(second, "kith start 2>&1", shop)
             wait_ready(first)
         run(second, re.findall("`([^`]+)`", said)[choice], limit=150)
         assert run(second, "kith exec app cat /data/rows", shop).strip() == served
