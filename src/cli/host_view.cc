@@ -139,7 +139,8 @@ std::string host_table(const ProtectedHost& host, Format format, const std::stri
     std::ranges::replace(protection, '_', ' ');
     const bool idle = protection == "down" || protection == "stopped" || one.state == "moving";
     // The lag of a project that does not run is the age of a copy, which its note gives.
-    const bool lags = one.lag_ms && one.state != "down" && one.state != "moving";
+    const bool lags =
+        one.lag_ms && !one.state.empty() && one.state != "down" && one.state != "moving";
     std::string lag = lags ? span_text(std::chrono::milliseconds(*one.lag_ms)) : "-";
     std::string note = own_note(one);
     if (one.sync && !idle) {
@@ -149,8 +150,11 @@ std::string host_table(const ProtectedHost& host, Format format, const std::stri
       if (const std::string same = "Asynchronous like " + first; !remark.empty())
         add_sentence(note, first == one.name || remark.size() <= kLongestRepeated ? remark : same);
     }
-    table.add({one.name, one.state.empty() ? "-" : one.state, idle ? "-" : protection, lag,
-               one_line(note, kWarningWidth, format)});
+    table.add({one.name,
+               !one.state.empty()   ? one.state
+               : one.behind.empty() ? "unknown"
+                                    : "-",
+               idle ? "-" : protection, lag, one_line(note, kWarningWidth, format)});
   }
   return table.indented();
 }

@@ -52,6 +52,7 @@ struct ProtectedProject {
   std::string folder = {};
   /// `up`, `degraded`, `starting`, `moving`, `stopped` or `down`. Of one that stays behind, it is
   /// `down` while its host has failed, and otherwise empty until Docker has listed its containers.
+  /// It is also empty while this host is cut off from the one that may still run it.
   std::string state = {};
   /// `protected`, `manual`, `syncing`, `at_risk`, `stopped`, `down`; `off` if it stays behind.
   std::string protection = {};

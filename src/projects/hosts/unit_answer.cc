@@ -206,6 +206,7 @@ class HostDescription {
                 : member.state == ProjectState::kStopped && !ails
                     ? "stopped"
                     : running_state(out.containers.size(), out.stopped.size(), ails);
+    if (out.state == "down" && out.host == out_.runs_on && may_run_apart()) out.state.clear();
     if (out.state == "moving") out.protection = out_.protection;
     return out;
   }
@@ -302,19 +303,22 @@ class HostDescription {
            move_command(view_.name_of(refuge.host));
   }
 
-  /// A witness counts for the other side, or reaches the host that seems to have failed.
-  [[nodiscard]] bool is_only_apart(const NodeEntry& host) const {
+  /// Their host seems to have failed, but a witness counts for the other side, or reaches that
+  /// host.
+  [[nodiscard]] bool may_run_apart() const {
+    const NodeEntry* host = view_.node(set_.owner());
+    if (host == nullptr || !has_failed(host->view)) return false;
     const auto other_side = [](const NodeEntry& one) { return one.view.other_side; };
     return std::ranges::any_of(view_.nodes, other_side) ||
            (view_.status && std::ranges::any_of(view_.status().symptoms, [&](const Symptom& one) {
-              return one.code == "hosts_apart" && one.subject == host.view.name;
+              return one.code == "hosts_apart" && one.subject == host->view.name;
             }));
   }
 
   [[nodiscard]] std::string outage() {
     const NodeEntry* primary = view_.node(set_.owner());
     const bool lost = primary != nullptr && has_failed(primary->view);
-    if (lost && is_only_apart(*primary))
+    if (may_run_apart())
       return "This host is cut off from " + primary->view.name +
              ", which may still run its projects. Run `kith status` there";
     const std::string start = (lost ? loss_of(*primary) : "") +

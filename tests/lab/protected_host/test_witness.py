@@ -128,7 +128,8 @@ def in_a_cut_between_the_hosts_the_primary_keeps_its_address_and_the_history_has
     for _ in range(40):
         assert home.floating not in second.run("ip", "address") and home.get(8001) == "plumshop ok"
         time.sleep(0.5)
-    assert "do not run" not in second.cli("status", check=False).stdout
+    said = second.cli("status", check=False).stdout
+    assert "do not run" not in said and re.search(r"shop +unknown", said), said
     lab.heal_all()
     home.wait_automatic()
 
