@@ -136,4 +136,21 @@ TEST_CASE("encryption: a network's port opens only behind the guard") {
   CHECK(bench.core.out.overlay->networks[0].fault.empty());
 }
 
+TEST_CASE("encryption: a network that 0.6.0 has sized for tunnels keeps that size") {
+  Bench bench;
+  bench.add<NetworkController>(bench.tasks).handle(HostContainers{}, bench.core.now);
+  CreateNetwork create;
+  create.network.name = "app";
+  REQUIRE(bench.ask(create));
+  const auto stored = [&] {
+    bench.core.pass.request();
+    bench.run(15s);
+    return bench.ctx.catalog.networks().at("app")->fits_tunnels;
+  };
+  bench.peers.known_ways.always_closed = true;
+  CHECK_FALSE(stored().has_value());  // a host of 0.6.0 is left
+  bench.peers.known_ways.new_fit_tunnels = true;
+  CHECK(stored() == true);
+}
+
 }  // namespace kith::test

@@ -475,6 +475,14 @@ Result<Drafted> make(const MoveNetwork& edit, const Catalog& catalog, const Over
   return Drafted{network_key(doc.name), false, to_json(doc), {}, true};
 }
 
+Result<Drafted> make(const KeepNetworkMtu& edit, const Catalog& catalog) {
+  const auto old = network_by_id(catalog.networks(), edit.id);
+  if (!old) return fail(ErrorCode::kNotFound, "network " + edit.id + " not found");
+  NetworkDoc doc = *old;
+  doc.fits_tunnels = doc.fits_tunnels.value_or(true);
+  return Drafted{network_key(doc.name), false, to_json(doc), {}, true};
+}
+
 Result<Drafted> make(const RemoveNetwork& edit, const Catalog& catalog, const Drafting& host) {
   const auto old = network_by_id(
       catalog.lans().contains(edit.id) ? catalog.lans() : catalog.networks(), edit.id);
@@ -729,6 +737,7 @@ Result<Drafted> draft(const Edit& edit, const Catalog& catalog, const DocStore& 
   if (const auto* create = std::get_if<CreateNetwork>(&edit))
     return make(*create, catalog, docs, host, now);
   if (const auto* remove = std::get_if<RemoveNetwork>(&edit)) return make(*remove, catalog, host);
+  if (const auto* keep = std::get_if<KeepNetworkMtu>(&edit)) return make(*keep, catalog);
   if (const auto* move = std::get_if<MoveNetwork>(&edit)) return make(*move, catalog, host.overlay);
   if (const auto* claim = std::get_if<ClaimIndex>(&edit))
     return Drafted{claim_key(claim->claim.node), false, to_json(claim->claim), {}};

@@ -94,6 +94,11 @@ struct ClaimIndex {
 struct MoveNetwork {
   std::string id;
 };
+
+/// The node's own: stores NetworkDoc::fits_tunnels in a network that 0.6.0 has sized for them.
+struct KeepNetworkMtu {
+  std::string id;
+};
 /// The homes that this host is to write: `rehomed`.
 struct WriteHomes {
   std::string service;
@@ -195,12 +200,13 @@ struct ChangeOperations {
   std::vector<std::shared_ptr<const Operation>> operations = {};
   std::string project = {};
 };
-using Edit = std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData,
-                          RemoveData, CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit,
-                          Enrol, ClaimIndex, MoveNetwork, WriteHomes, RestoreDocuments, MoveHome,
-                          WriteVoters, PinImage, EndPolicyChange, WriteStorage, ForgetStorage,
-                          MoveSlot, WriteCopies, EndTransfer, PublishFiles, WriteAction, StartAlone,
-                          ChangeOperations, WriteSharedWriter, WriteWitness>;
+using Edit =
+    std::variant<CreateService, UpdateService, RemoveService, CreateData, UpdateData, RemoveData,
+                 CreateNetwork, RemoveNetwork, UpdateNode, RemoveNode, KeyEdit, Enrol, ClaimIndex,
+                 MoveNetwork, KeepNetworkMtu, WriteHomes, RestoreDocuments, MoveHome, WriteVoters,
+                 PinImage, EndPolicyChange, WriteStorage, ForgetStorage, MoveSlot, WriteCopies,
+                 EndTransfer, PublishFiles, WriteAction, StartAlone, ChangeOperations,
+                 WriteSharedWriter, WriteWitness>;
 
 /// The document an edit comes to.
 struct Drafted {

@@ -94,9 +94,24 @@ void NetworkController::remember_addresses(const ServiceDoc& removed) {
   former_.emplace_back(removed.name, removed.addresses);
 }
 
+/// Once encryption is turned off, nothing else would tell that these networks are the smaller size.
+void NetworkController::keep_older_mtus(Now now) {
+  constexpr Duration kAgain = std::chrono::seconds(10);
+  const Ways& ways = ctx_.peers->ways();
+  if (!ways.always_closed || !ways.new_fit_tunnels || !ctx_.life.synced ||
+      now.mono < keep_mtus_at_ ||
+      std::ranges::any_of(ctx_.members.peers(),
+                          [this](const Peer& peer) { return peer.id < ctx_.self(); }))
+    return;
+  keep_mtus_at_ = now.mono + kAgain;
+  for (const auto& [name, network] : ctx_.catalog.networks())
+    if (!network->fits_tunnels) ctx_.edits.submit(KeepNetworkMtu{network->id});
+}
+
 void NetworkController::before_pass(Now now) {
   addresses_.claim_index(now);
   addresses_.move_displaced_network(now);
+  keep_older_mtus(now);
   if (floating_.expire(now)) ctx_.pass.request();
   if (!traffic_.expire(now)) return;
   ctx_.pass.request();

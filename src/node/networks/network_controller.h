@@ -45,6 +45,7 @@ class NetworkController final : public Controller {
   void name_attachments(std::vector<Attachment>& attachments, const std::string& service) const;
   void name_the_adopted();
   void remember_addresses(const ServiceDoc& removed);
+  void keep_older_mtus(Now now);
   void keep_names(ContainerRecord& record) const;
   void publish_containers(Now now);
   [[nodiscard]] bool prepare_networks(Now now);
@@ -63,6 +64,7 @@ class NetworkController final : public Controller {
   OverlayFeed overlay_feed_;
   FloatingAddresses floating_;
   FormerAddresses former_;
+  Instant keep_mtus_at_ = Instant::min();
   bool lans_dirty_ = true;
   std::optional<std::vector<LanNetwork>> lans_told_;
   std::vector<ContainerInfo> unnamed_;  ///< as the engine listed them: on networks not known here

@@ -254,9 +254,9 @@ Ways Mesh::choose_ways(std::vector<Host>& hosts, const MeshRecord& own) const {
   out.encrypts_all = own.encrypts_all;
   const bool changes_over = overlay_ && own.stage >= kClear && own.stage <= kSending;
   out.expects_tunnels = changes_over && out.guarded;
-  out.older_fit_tunnels = any_apart_ || any_record([](const MeshRecord& one) {
-                            return stage_of(one) == kAlwaysClosed;
-                          });
+  out.always_closed =
+      any_record([](const MeshRecord& one) { return stage_of(one) == kAlwaysClosed; });
+  out.older_fit_tunnels = any_apart_ || out.always_closed;
   if (!any_record([](const MeshRecord& one) { return one.stage == kUnstated; }))
     out.new_fit_tunnels =
         any_apart_ || any_record([](const MeshRecord& one) { return one.stage != kOff; });

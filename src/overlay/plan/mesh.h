@@ -103,6 +103,7 @@ struct Ways {
   bool expects_tunnels = false;   ///< any plain way may turn into a tunnel, at either end first
   /// The MTU of a network without NetworkDoc::fits_tunnels leaves room for them, as 0.6.0 decides.
   bool older_fit_tunnels = false;
+  bool always_closed = false;                ///< they do because 0.6.0 has encrypted all traffic
   std::optional<bool> new_fit_tunnels = {};  ///< unset while a host would ignore that field
 
   bool operator==(const Ways&) const = default;
