@@ -1,6 +1,7 @@
 """`kith protect --all`: Docker keeps running the containers, and kith records, copies and fences them."""
 
 import contextlib
+import json
 import re
 import signal
 import threading
@@ -276,11 +277,14 @@ def with_live_restore_docker_restarts_alone(lab):
     home = Homelab(lab)
     nas = home.primary
     home.up("wiki", {"app": site(8001)})
+    home.up("shop", {"app": site(8002), "db": service()})
     home.protect()
     before = starts(nas)
     nas.restart_docker()
     home.wait_protected(nas)
     assert starts(nas) == before
+    incident, = json.loads(nas.cli("history", "--format", "json"))
+    assert [one["name"] for one in incident["outages"]] == ["shop"], "only its containers need Docker's DNS server"
     home.cut_power(nas)
     home.wait_page(8001, "wiki ok")
     home.boot(nas)
