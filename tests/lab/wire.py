@@ -57,11 +57,20 @@ def _capture(needles: list[bytes]) -> None:
     tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 256 << 20)
     print("ready", flush=True)
     frames = matches = 0
-    while tap in select.select([tap, sys.stdin], [], [])[0]:
+
+    def read() -> None:
+        nonlocal frames, matches
         frame = tap.recv(70_000)
         frames += 1
         matches += any(needle in frame for needle in needles)
-    print(frames, matches, struct.unpack("II", tap.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))[1])
+
+    while sys.stdin not in select.select([tap, sys.stdin], [], [])[0]:
+        read()
+    # On a busy machine the queue never runs empty, so only the frames until now count.
+    arrived, missed = struct.unpack("II", tap.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))
+    while frames < arrived - missed:
+        read()
+    print(frames, matches, missed)
 
 
 def _inject(target: str, port: int, vni: int, mac: str, source: str, address: str, sender: str = "") -> None:

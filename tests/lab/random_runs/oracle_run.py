@@ -164,12 +164,18 @@ class Oracle:
         return len(copies) == len(TOPS) and all(copy["role"] == 0 and copy["round"] == copies[0]["round"] != 0 for copy in copies)
 
     def _look(self) -> float:
-        """The standby applies a round only while it has the lock of each item's top folder, so one of them keeps all still."""
-        if self.is_whole():
-            top = os.open(self._copy()["volume"], os.O_RDONLY)
+        """The standby applies a round only while it has the lock of each item that the round changes."""
+        if not self.is_whole():
+            return 0.2
+        with contextlib.ExitStack() as locks:
             try:
-                fcntl.flock(top, fcntl.LOCK_EX)
+                for path in self._copy()["volume"], self._copy()["folder"].parent:
+                    top = os.open(path, os.O_RDONLY)
+                    locks.callback(os.close, top)
+                    fcntl.flock(top, fcntl.LOCK_EX | fcntl.LOCK_NB)  # the standby may take them in the other order
                 state = read_tree(self._copy(), self._known).state() if self.is_whole() else self._newest
+            except BlockingIOError:
+                return 0.01
             except FileNotFoundError:
                 if self.is_whole():
                     raise
@@ -177,8 +183,6 @@ class Oracle:
                 if state and state != self._newest and self.is_whole():
                     self._newest = state
                     self._arrived.append(state)
-            finally:
-                os.close(top)
         return 0.2
 
     def watch(self) -> None:

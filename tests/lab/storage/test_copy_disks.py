@@ -79,7 +79,7 @@ def attributes_of_btrfs_return_from_ext4_and_one_that_does_not_fit_is_named(lab)
     data, copy = protect_folder(lab, ("btrfs", "ext4"), "chattr +c .")
     os.setxattr(first.path(f"{data}/photo"), "user.thumbnail", bytes(10_000))
     wait_for(lambda: "/photo: the attribute user.thumbnail is too large. Remove" in warnings(second), 30, "status names it")
-    assert health(second)["survival"] == "unknown"
+    assert health(second)["survival"] == "no", "a copy with a flaw does not take over by itself"
     put(first, f"{data}/rows", "later")
     wait_for(lambda: second.run("cat", f"{copy}/rows") == "later", 30, "copying goes on")
     os.removexattr(first.path(f"{data}/photo"), "user.thumbnail")
@@ -179,18 +179,26 @@ def sqlite_survives_power_cuts_of_either_host_and_of_both(lab):
 
 @case(hosts=2, seconds=900, needs=IMAGES, disk_mb=400)
 def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_percent(lab):
+    """Each failover keeps the whole database. Once that no longer fits, status says which kept data to delete."""
+    def protected():
+        if command := re.search(r"Free some space, or delete the kept data with `kith (volume rm \S+)`", warnings(lab["h1"])):
+            lab["h1"].cli(*command[1].split())
+        return wait_standby(lab["h1"], timeout=2)
+
     db = Sqlite(lab, *COPIES, megabytes=40)
     size = int(db.shell("df -m /data").split()[-5])
     db.shell(f"while [ $(du -sm /data | cut -f1) -lt {size * 6 // 10} ]; do head -c 4000000 /dev/urandom > /data/photo$((n+=1)); done")
-    for _ in range(10):
+    for failovers in range(10):
         db.acks.clear()
         with db.load():
-            standby, primary = wait_standby(lab["h1"], timeout=120), db.host()
+            standby, primary = wait_for(protected, 120, "db has a current standby"), db.host()
+            if failovers == 1:
+                conflicts = standby.cli("conflicts")
+                assert re.search(r"has kept [\d.]+ [kM]B since .*\n +Files that differ: \d\n +db", conflicts), conflicts
+                assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept data", standby.cli("volume", "ls"))
             wait_commits_copied(db, standby)
             safe = time.monotonic() - metric(standby, "kith_volume_copy_lag_seconds")
             primary.power_off()
         assert fail_over(db, primary, standby) >= db.acknowledged(safe) > 0
         boot(primary)
-    assert wait_standby(standby, timeout=120) is primary
-    assert re.search(r"has kept [\d.]+ [kM]B since .*\n +Files that differ: \d\n +db", standby.cli("conflicts")), standby.cli("conflicts")
-    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept data", standby.cli("volume", "ls"))
+    assert wait_for(protected, 120, "db has a current standby") is primary
