@@ -7,6 +7,7 @@
 #include "copier/parents.h"
 #include "copier/privacy.h"
 #include "copier/receive/read_only.h"
+#include "copier/receive/shortage.h"
 #include "copier/receive/standby.h"
 #include "io/loop.h"
 #include "io/standby_marker.h"
@@ -22,7 +23,7 @@ struct DiskNeed {
   int64_t later = 0;  ///< only if the primary has counted its names; each round checks it
   bool bulk = false;  ///< a copy is unfinished
   int64_t most = 0;
-  std::string item = {};  ///< the one that adds `most`
+  StorageItem item = {};  ///< the one that adds `most`
   std::string path = {};
 };
 
@@ -94,7 +95,7 @@ class Preparation {
     (whole && names && adds > 0 ? need.later : need.bytes) += adds;
     need.later += std::max<int64_t>(0, names.value_or(0) - has->names) * kBytesOfName;
     need.bulk = need.bulk || (exact_ && growth > 0 && !whole);
-    if (growth > need.most) need.most = growth, need.item = item_.text(), need.path = above;
+    if (growth > need.most) need.most = growth, need.item = item_, need.path = above;
     return {};
   }
 
@@ -378,9 +379,9 @@ Result<Bases> prepare_standby(CopyHost& host, const Message& offer, const Messag
     if (const int64_t lack = need.bytes - room_there(disk); lack > 0)
       (void)host.points.make_room(disk, lack);
     if (const int64_t room = room_there(disk); need.bytes > room)
-      return fail(ErrorCode::kTooLarge, need.item + " needs " + size_text(need.bytes) + ", and " +
-                                            need.path + " has " + size_text(room) +
-                                            " to spare there. Free some space");
+      return fail(ErrorCode::kTooLarge, need.item.text() + " needs " + size_text(need.bytes) +
+                                            ", and " + need.path + " has " + size_text(room) +
+                                            " to spare there" + room_advice(host, need.item));
     // A full disk may lack all of the twentieth that `usable_bytes` spares.
     const int64_t usable = usable_bytes(disk);
     fits_in_place = fits_in_place && need.bytes + need.later + 2 * bulk_margin(disk) <=

@@ -4,6 +4,7 @@
 
 #include "base/size_text.h"
 #include "copier/kept.h"
+#include "copier/receive/shortage.h"
 #include "copier/receive/standby.h"
 #include "copier/tree/new_pages.h"
 #include "io/loop.h"
@@ -142,7 +143,7 @@ Status Round::take(const Op& op) {
   if (taken) taken = part.intake->put(op);
   if (note_dispute(op.item, taken)) return {};
   Error error{taken.error().code, items_[op.item].text() + ": " + taken.error().message};
-  if (error.code == ErrorCode::kTooLarge && part.keeper) error.message += part.keeper->advice();
+  if (error.code == ErrorCode::kTooLarge) error.message += room_advice(host_, items_[op.item]);
   if (error.code == ErrorCode::kTooLarge && bases_.rewinds[op.item])
     bases_.trackers[op.item]->shortage = {error, part.room + part.room / 20,
                                           read_now().mono + std::chrono::hours(1)};
@@ -152,7 +153,7 @@ Status Round::take(const Op& op) {
 Status Round::no_room(size_t index, int64_t needed) const {
   return fail(ErrorCode::kTooLarge, "the disk for " + items_[index].text() +
                                         " is full there, and the next round needs " +
-                                        size_text(needed) + ". Free some space");
+                                        size_text(needed) + room_advice(host_, items_[index]));
 }
 
 Status Round::check_room(const Message& mark) {

@@ -2,10 +2,20 @@
 
 #include <cassert>
 
+#include "base/shell_word.h"
 #include "copier/kept.h"
 #include "state/in_place.h"
 
 namespace kith::copier {
+
+std::string room_advice(const CopyHost& host, const StorageItem& item) {
+  std::optional<KeptCopy> oldest;
+  for (const KeptCopy& kept : host.ledger.state().kept)
+    if (kept.item == item && (!oldest || kept.since < oldest->since)) oldest = kept;
+  return !oldest ? ". Free some space"
+                 : ". Free some space, or delete the kept data with `kith volume rm " +
+                       shell_word(oldest->name()) + "`";
+}
 
 std::optional<size_t> copy_in_the_way(const CopyHost& host, const Items& items, const Bases& bases,
                                       const std::vector<int64_t>& changed) {

@@ -9,6 +9,10 @@
 
 namespace kith::copier {
 
+/// The end of an error about a lack of room. It names the item's oldest kept data, because without
+/// the newest the whole copy may have to be sent again.
+[[nodiscard]] std::string room_advice(const CopyHost& host, const StorageItem& item);
+
 /// The whole copy that is most in the way; none if giving it up is not possible, or would not help.
 /// `changed`: as in the last mark.
 [[nodiscard]] std::optional<size_t> copy_in_the_way(const CopyHost& host, const Items& items,

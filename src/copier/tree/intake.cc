@@ -51,7 +51,7 @@ Status Intake::write_beside(Op op) {
   if (adds && (unchecked_ += static_cast<int64_t>(op.bytes.size()) + kPerName) > kCheckEvery) {
     unchecked_ = 0;
     if (bulk_bytes(root_.fd.get()) == 0)
-      return fail(ErrorCode::kTooLarge, "the disk is full there. Free some space");
+      return fail(ErrorCode::kTooLarge, "the disk is full there");
   }
   op.item = 0;
   unsynced_ = true;

@@ -6,7 +6,6 @@
 #include <algorithm>
 
 #include "base/escape.h"
-#include "base/shell_word.h"
 #include "base/size_text.h"
 #include "copier/tree/file_moves.h"
 #include "copier/tree/root.h"
@@ -89,13 +88,6 @@ Status Keeper::before_write(const std::string& path, const Manifest::Known& know
   if (!blocks) return errno_fault("save", origin->second);
   kept_.bytes += static_cast<int64_t>(length);
   return at_path(origin->second, copy_range(base, blocks.get(), offset, length));
-}
-
-std::string Keeper::advice() const {
-  return rule_ != WithoutRoom::kRefuse
-             ? ""
-             : ". Free some space, or delete the kept data with `kith volume rm " +
-                   shell_word(kept_.name()) + "`";
 }
 
 Status Keeper::sync() const {

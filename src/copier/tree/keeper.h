@@ -46,8 +46,6 @@ class Keeper {
   [[nodiscard]] const KeptCopy& kept() const { return kept_; }
   [[nodiscard]] bool has_changed() const { return kept_ != before_; }
   [[nodiscard]] Status sync() const;
-  /// For the end of any error about a lack of room.
-  [[nodiscard]] std::string advice() const;
 
  private:
   [[nodiscard]] Status save(const std::string& path, const Manifest::Known& known, int base,
