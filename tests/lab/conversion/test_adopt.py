@@ -191,7 +191,8 @@ def what_would_lose_data_is_refused_before_anything_changes(lab):
     project.refuses({"services": {"app": service("photos:/p")}, "volumes": {"photos": {"external": True}}},
                     "volumes.photos", "no host has it", "docker volume create photos")
     project.refuses({"services": {"app": service("a:/a", "b:/b")}, "volumes": volumes}, "shop_a on h2", "shop_b on h3", "Copy it")
-    project.refuses({"services": {"app": service("c:/c", host="h1"), "web": service("c:/c", host="h2")}, "volumes": volumes},
+    project.refuses({"services": {"app": service("c:/c", host="h1"), "web": service("c:/c", host="h2") | {"network_mode": "service:app"}},
+                     "volumes": volumes},
                     "shop_app only on h1", "shop_web only on h2", "Change the constraints")
     project.refuses({"services": {"app": service("a:/a", host="h1")}, "volumes": volumes}, "it is on h2")
     project.refuses({"services": {"app": service("a:/a")}, "volumes": {"a": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}}},

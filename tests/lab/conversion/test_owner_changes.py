@@ -215,13 +215,16 @@ def postgres_is_upgraded_by_dump_and_import_and_the_standby_serves_the_new_datab
 
     sql(home, "create table notes as select generate_series(1, 1000) n")
     book.wait_protected(home)
+    before = time.strftime("%FT%TZ", time.gmtime())
+    wait_for(lambda: time.strftime("%FT%TZ", time.gmtime()) > before, 5, "that second is over")
     book.shell(home, f"kith exec -T db pg_dump > dump.sql; kith stop; mv db db.15; mkdir db; sed -i 's,{old},{new},' compose.yaml;"
                      "kith deploy")
     assert sql(home, "show server_version_num").startswith(postgres_major.MAJOR)
     book.shell(home, "kith exec -T db psql -v ON_ERROR_STOP=1 < dump.sql")
     sql(home, "insert into notes values (1001)")
     book.wait_protected(home)
-    assert book.exported(standby, kept(home)[0][0], "PG_VERSION") == "15"
+    book.shell(standby, f"kith snapshot restore book --at {before} --path {book.folder}/db --into ../before")
+    assert book.shell(standby, "cat ../before/db/PG_VERSION").strip() == "15"
     home.power_off()
     assert sql(standby, "select count(*), max(n) from notes") == "1001|1001"
     assert sql(standby, "show server_version_num").startswith(postgres_major.MAJOR)

@@ -370,7 +370,7 @@ def an_update_that_a_power_cut_and_a_prune_have_hidden_starts_no_older_version(l
     home.release("shop:latest", 1)
     home.up("wiki", {"app": site(8001)})
     home.up("shop", {"app": site(8002, image="shop")})
-    home.protect()
+    home.protect("--no-sync")  # a synchronous project's container does not start before the agent has heard of it
     home.release("shop:latest", 2)
     nas.agent.send_signal(signal.SIGSTOP)
     home.compose("shop", "up -d --timeout 0")

@@ -177,28 +177,35 @@ def sqlite_survives_power_cuts_of_either_host_and_of_both(lab):
     survives_each_power_cut(lab, Sqlite(lab, *COPIES, megabytes=5))
 
 
-@case(hosts=2, seconds=900, needs=IMAGES, disk_mb=400)
-def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_percent(lab):
-    """Each failover keeps the whole database. Once that no longer fits, status says which kept data to delete."""
-    def protected():
-        if command := re.search(r"Free some space, or delete the kept data with `kith (volume rm \S+)`", warnings(lab["h1"])):
-            lab["h1"].cli(*command[1].split())
-        return wait_standby(lab["h1"], timeout=2)
-
-    db = Sqlite(lab, *COPIES, megabytes=40)
+def fail_over_on_tight_disks(lab, megabytes, times):
+    """The data fills 60% of each disk, and each failover keeps the whole database. Returns the old primary, which has booted."""
+    db = Sqlite(lab, *COPIES, megabytes=megabytes)
     size = int(db.shell("df -m /data").split()[-5])
     db.shell(f"while [ $(du -sm /data | cut -f1) -lt {size * 6 // 10} ]; do head -c 4000000 /dev/urandom > /data/photo$((n+=1)); done")
-    for failovers in range(10):
+    for _ in range(times):
         db.acks.clear()
         with db.load():
-            standby, primary = wait_for(protected, 120, "db has a current standby"), db.host()
-            if failovers == 1:
-                conflicts = standby.cli("conflicts")
-                assert re.search(r"has kept [\d.]+ [kM]B since .*\n +Files that differ: \d\n +db", conflicts), conflicts
-                assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept data", standby.cli("volume", "ls"))
+            standby, primary = wait_standby(lab["h1"], timeout=120), db.host()
             wait_commits_copied(db, standby)
             safe = time.monotonic() - metric(standby, "kith_volume_copy_lag_seconds")
             primary.power_off()
         assert fail_over(db, primary, standby) >= db.acknowledged(safe) > 0
         boot(primary)
-    assert wait_for(protected, 120, "db has a current standby") is primary
+    return primary
+
+
+@case(hosts=2, seconds=900, needs=IMAGES, disk_mb=400)
+def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_percent(lab):
+    old = fail_over_on_tight_disks(lab, megabytes=5, times=10)
+    assert wait_standby(old, timeout=120) is old
+    assert re.search(r"has kept [\d.]+ [kM]B since .*\n +Files that differ: \d\n +db", old.cli("conflicts")), old.cli("conflicts")
+    assert re.search(r"db@\w+ +h\d +[\d.]+ [kM]B +.* ago +kept data", old.cli("volume", "ls"))
+
+
+@case(hosts=2, seconds=900, needs=IMAGES, disk_mb=400)
+def without_room_for_kept_data_protection_returns_once_the_owner_deletes_what_status_names(lab):
+    old = fail_over_on_tight_disks(lab, megabytes=130, times=1)
+    name = wait_for(lambda: re.search(r"delete the kept data with `kith volume rm (\S+)`", warnings(old)), 120, "status has the fix")[1]
+    assert kept(old) == [(name, old.name)]
+    old.cli("volume", "rm", name)
+    assert wait_standby(old, timeout=180) is old
