@@ -11,11 +11,25 @@
 #include "failover/policy.h"
 #include "placement/priority.h"
 #include "state/daily_labels.h"
+#include "state/swarm_import.h"
+#include "state/sync_choice.h"
 
 namespace kith {
 namespace {
 
 using Fate = TaskFate::Kind;
+
+/// 0.6.0 also pins a service for a writable socket or system file, and would not start it
+/// elsewhere.
+bool is_pinned_by_older_host(const ServiceSpec& spec, const StorageView& storage) {
+  return spec.failover == Failover::kEager && !is_job(spec) &&
+         !spec.labels.contains("io.kith.failover") && !spec.labels.contains(kSwarmIdLabel) &&
+         std::ranges::any_of(spec.mounts, ties_to_host) &&
+         std::ranges::any_of(storage.hosts, [](const StorageView::Host& host) {
+           return host.info != nullptr && host.info->engine.present &&
+                  std::ranges::count(host.info->capabilities.features, kSyncFeature) == 0;
+         });
+}
 
 /// `fates` are those of one service's `replicas` that serve, and at least one.
 ServiceForecast sum_up(const std::vector<TaskFate>& fates, size_t replicas) {
@@ -268,6 +282,17 @@ std::vector<TaskFate> HostLoss::without(const NodeId& host) {
     view_.seats = input_.view.seats;
     for (const size_t i : replanned) view_.services[i] = input_.view.services[i];
   }
+  for (TaskFate& fate : fates)
+    if (fate.replaced() &&
+        is_pinned_by_older_host(view_.services[positions_.at(fate.slot.service)].spec,
+                                input_.storage)) {
+      const std::string& home = view_.nodes[*node].name;
+      fate.kind = Fate::kWaits;
+      fate.reason = {ReasonCode::kHomeDown,
+                     fate.slot,
+                     home,
+                     {" " + home + " until every host is upgraded", "HOST"}};
+    }
   for (TaskFate& fate : fates)
     if (const auto why = down.find(fate.slot.service); why != down.end()) {
       // An address or a port is the smaller loss for a task that does not start at all.

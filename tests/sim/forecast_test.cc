@@ -5,6 +5,7 @@
 #include "fake_copiers.h"
 #include "people.h"
 #include "scenario.h"
+#include "state/sync_choice.h"
 
 namespace kith::sim {
 namespace {
@@ -105,6 +106,22 @@ TEST_CASE("sim: deploy, status and the crash of each host agree on what survives
             (fate.kind == TaskFate::Kind::kMoves));
     }
   }
+}
+
+TEST_CASE("sim: a service with a writable system file fails over only once no host has 0.6.0") {
+  auto world = settled(952, 2);
+  const std::string mount = R"({"Type":"bind","Source":"/etc/localtime","Target":"/t"})";
+  for (const size_t host : {0, 1})
+    world->host(host).engine().storage().put({StorageItem::Kind::kPath, "/etc/localtime"});
+  REQUIRE(world->ask(0, CreateService{ForecastRow{"tz", "", mount, {}}.spec()}).result);
+  within(*world, 30s, "it would fail over", [&] {
+    return forecast_services(input_of(*world, 0))["tz"].reason.code == ReasonCode::kStarts;
+  });
+  FailoverInput mixed = input_of(*world, 0);
+  NodeInfo older = *mixed.storage.hosts.back().info;
+  std::erase(older.capabilities.features, kSyncFeature);
+  mixed.storage.hosts.back().info = &older;
+  CHECK(forecast_services(mixed)["tz"].survival == Survival::kNo);
 }
 
 TEST_CASE("sim: the forecast follows a voter's restart") {
