@@ -187,7 +187,9 @@ std::string network_obstacle(Step& step, const Standby& host, const Json& reques
   if (field(request, {"Options", "com.docker.network.bridge.enable_icc"}) == "false" &&
       lacks_path(step, "/proc/sys/net/bridge"))
     return user + " has enable_icc: false, which needs the kernel module br_netfilter on " +
-           host.name + ". Run `modprobe br_netfilter` there, or recreate the network without it";
+           host.name +
+           ". Install the current kith.service there, which loads it, or recreate the network "
+           "without that option";
   if (const std::string parent = text_of(&field(request, {"Options", "parent"})); !parent.empty())
     if (const std::string holder = holder_of_parent(docker, request); !holder.empty())
       return user + " needs the card " + parent + " of " + host.name + ", which network " + holder +

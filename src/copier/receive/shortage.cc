@@ -1,20 +1,17 @@
 #include "copier/receive/shortage.h"
 
+#include <algorithm>
 #include <cassert>
 
-#include "base/shell_word.h"
 #include "copier/kept.h"
 #include "state/in_place.h"
 
 namespace kith::copier {
 
 std::string room_advice(const CopyHost& host, const StorageItem& item) {
-  std::optional<KeptCopy> oldest;
-  for (const KeptCopy& kept : host.ledger.state().kept)
-    if (kept.item == item && (!oldest || kept.since < oldest->since)) oldest = kept;
-  return !oldest ? ". Free some space"
-                 : ". Free some space, or delete the kept data with `kith volume rm " +
-                       shell_word(oldest->name()) + "`";
+  return std::ranges::count(host.ledger.state().kept, item, &KeptCopy::item) == 0
+             ? ". Free some space"
+             : ". Free some space. `kith volume prune --dry-run` lists the kept data and its sizes";
 }
 
 std::optional<size_t> copy_in_the_way(const CopyHost& host, const Items& items, const Bases& bases,

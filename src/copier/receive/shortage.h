@@ -9,8 +9,8 @@
 
 namespace kith::copier {
 
-/// The end of an error about a lack of room. It names the item's oldest kept data, because without
-/// the newest the whole copy may have to be sent again.
+/// The end of an error about a lack of room. It names no kept data: deleting one may not be enough,
+/// and it may have the only copy of some writes.
 [[nodiscard]] std::string room_advice(const CopyHost& host, const StorageItem& item);
 
 /// The whole copy that is most in the way; none if giving it up is not possible, or would not help.

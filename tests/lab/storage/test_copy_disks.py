@@ -203,9 +203,10 @@ def protection_returns_after_ten_failovers_on_disks_that_the_data_fills_to_60_pe
 
 
 @case(hosts=2, seconds=900, needs=IMAGES, disk_mb=400)
-def without_room_for_kept_data_protection_returns_once_the_owner_deletes_what_status_names(lab):
+def without_room_for_kept_data_protection_returns_once_the_owner_deletes_it(lab):
     old = fail_over_on_tight_disks(lab, megabytes=130, times=1)
-    name = wait_for(lambda: re.search(r"delete the kept data with `kith volume rm (\S+)`", warnings(old)), 120, "status has the fix")[1]
-    assert kept(old) == [(name, old.name)]
+    wait_for(lambda: "Free some space. `kith volume prune --dry-run` lists" in warnings(old), 120, "status has the fix")
+    name, = set(re.findall(r"db@\w+", listed := old.cli("volume", "prune", "--dry-run")))
+    assert re.search(r"\d+(\.\d)? MB", listed), listed
     old.cli("volume", "rm", name)
     assert wait_standby(old, timeout=180) is old
