@@ -117,6 +117,9 @@ def break_the_agent_in_every_way(lab):
         home.settle(first)
         home.upgrade(first)
         home.check_rows("an upgrade")
+        # Otherwise each commit would start a round.
+        wait_for(lambda: first.kith_docker("service", "update", "-d", "--no-resolve-image", "--label-add=io.kith.volume-sync=false", "db"),
+                 60, "every host knows that label", every=1)
         home.settle(first)
 
         agent, = home.pids(first, "agent")

@@ -45,7 +45,10 @@ def metrics(host):
 def command(binary, host, words):
     done = subprocess.run([binary, *words.split()], capture_output=True, text=True, timeout=400, stdin=subprocess.DEVNULL,
                           env=os.environ | {"KITH_SOCKET": host.kith_socket})
-    assert done.returncode == 0, (words, done.stdout, done.stderr)
+    # The changelog has this step: 0.6.0 does not know the new state of a member without Docker.
+    faults = len(re.findall(r'^FAULT |"good": false', done.stdout, re.M))
+    is_known = words.startswith("doctor") and binary == release.last_binary() and faults == 1 and "is full member" in done.stdout
+    assert done.returncode == 0 or is_known, (words, done.stdout, done.stderr)
     return done.stdout
 
 
@@ -106,5 +109,6 @@ def every_key_and_metric_of_the_last_release_is_there_and_its_command_line_works
         host.systemctl("restart", "kith", timeout=120)
         wait_for(lambda: host.kith.get("/kith/v1/status")["version"] != release.LAST, 60, "the new agent answers")
     use(lab, old)
+    before = {(path.replace("node_states.witness", "node_states.full member"), kind) for path, kind in before}  # as in the changelog
     for binary in (old, home.binary):
-        assert missing(before, answers(lab, binary)) == [], binary
+        assert (lacking := missing(before, answers(lab, binary))) == [], (binary, lacking)
